@@ -66,7 +66,7 @@ enum Command {
     Recover(restore::RecoverCommand),
     ResetPassword(password::ResetPasswordCommand),
     Login(login::LoginCommand),
-    /// Remove what `login` has stored
+    /// Remove the address and the credentials that `login` has saved
     Logout,
     Token(commands::token::TokenCommand),
     Health(health::HealthCommand),
@@ -102,7 +102,7 @@ enum Command {
 
 #[derive(Debug, Clone, Subcommand)]
 enum ConfigCommand {
-    /// Check the settings, directories, certificates and the bucket, and report all errors
+    /// Check the settings, directories, certificates and the S3 bucket, and report all errors
     Check {
         /// Skip checks that need the network
         #[arg(long)]

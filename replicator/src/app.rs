@@ -221,7 +221,8 @@ async fn bootstrap_standalone(config: Config, environment: Environment) -> Resul
     formation::rebuild::run(&node, &directory, &raft_log).await?;
     tracing::warn!(
         "node {} is now the only member of a new cluster: start its replicator. Its old members can only join with \
-         empty directories, which loses the writes that only they have (docs/cluster-damage.md)",
+         empty directories, which loses the writes that only they have (\"Form a new cluster from one node\" in \
+         docs/cluster-damage.md)",
         node.config.cluster.node_id
     );
     if node.config.storage.backend == "s3" {

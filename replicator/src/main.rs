@@ -28,10 +28,15 @@ struct Arguments {
     config: Option<PathBuf>,
     /// Make this node the only member of a new cluster, and exit.
     ///
-    /// The new cluster has the schema and data of this node's database. Use this for the last remaining node. All
-    /// other nodes must rejoin with empty directories. The database must be running, and the replicator must be
-    /// stopped. It is refused while the other nodes have a leader with a majority, or have data and this node has never
-    /// joined them.
+    /// Use this if the cluster can no longer elect a leader, for example because most nodes are gone for good. This
+    /// node's database must be running, and its replicator must be stopped. The new cluster has only the schema and the
+    /// points of this node.
+    ///
+    /// The command deletes no point. But the other nodes stop serving, and can only join the new cluster with empty
+    /// directories. The writes that only they have are then lost, unless you export them first.
+    ///
+    /// The command refuses if the other nodes still have a leader with a majority. It also refuses if they have data
+    /// and this node has never joined them. To override either refusal, stop their replicators.
     #[arg(long)]
     force_new_cluster: bool,
 }

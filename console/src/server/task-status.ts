@@ -21,7 +21,7 @@ export const wasChangedSinceRun = ({ lastRunAt, updatedAt }: Task): boolean =>
 
 /** The error of the last run. The node's advice is meant for clients of its API, whereas the console has a button. */
 export const runError = ({ lastRunError }: Task): string | undefined =>
-  lastRunError?.replace('take the task over with an empty PATCH', 'click “Take over…” to run it with your rights')
+  lastRunError?.replace('send PATCH /api/v2/tasks/ID with the body {}', 'click “Take over…”')
 
 /** A warning says that the task will fail once it has something to send, or that an alert can never fire. */
 export const warningStatus = (warning: string): Status => ({

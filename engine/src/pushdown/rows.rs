@@ -115,7 +115,7 @@ impl RowRange {
     }
 }
 
-/// The default is the empty set.
+/// The rows that may satisfy a condition, as a union of ranges. `RowSet::default()` has no rows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct RowSet {
     ranges: Vec<RowRange>,

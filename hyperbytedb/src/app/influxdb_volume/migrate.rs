@@ -47,7 +47,7 @@ pub struct MigrateVolumeCommand {
     /// For InfluxDB 2.x: its directory with `data` and `wal` (default: `engine` beside influxd.bolt)
     #[arg(long, requires = "bolt_path")]
     engine_path: Option<PathBuf>,
-    /// Selects or renames a database or bucket, as in `migrate finish`; may be repeated
+    /// Select or rename a database or bucket, as in `migrate finish`; may be repeated
     #[arg(long = "db", visible_alias = "database", value_name = "NAME[:NEW]")]
     databases: Vec<String>,
     /// Directory to create for the node's files, wal and meta
@@ -59,7 +59,10 @@ pub struct MigrateVolumeCommand {
     /// Treat shards without files as empty instead of lost
     #[arg(long)]
     missing_shards_are_empty: bool,
-    /// Keep the result even if some of InfluxDB's files cannot be read, or values differ; the exit status is then 3 or 5
+    /// Create the node's directories although a check has failed, as `migrate finish --force` does.
+    ///
+    /// The node may then lack points. The exit status is 3 if some of InfluxDB's files cannot be read, and 5 if values
+    /// differ. InfluxDB's own files are never changed.
     #[arg(long)]
     force: bool,
 }

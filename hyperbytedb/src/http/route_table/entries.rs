@@ -28,12 +28,11 @@ pub const ROUTES: &[Route] = &[
         | `read_only=true` | Rejects statements that make changes; see below. |\n\n\
         The `Accept` header selects JSON (the default), CSV (`application/csv`) or MessagePack \
         (`application/x-msgpack`). If an individual statement fails, the status is still 200, and the body contains \
-        the statement's error. CSV has no place for errors: the response is empty if the statement is at fault, has no \
-        `INTO`, and no rows precede it. \
-        Otherwise the status is 400 or 503, or, if rows were already sent, the error is appended and \
-        the connection breaks. If a request makes changes, the `X-Hyperbytedb-Code` header classifies its first \
-        error, unless rows were already sent: `already_exists`, `policy_conflict` (another default policy) or \
-        `other`.\n\n\
+        the statement's error. CSV has no place for errors. If a statement without `INTO` fails through its own fault \
+        before any rows, the CSV response is empty. Any other failure gives the status 400 or 503. If rows were \
+        already sent, the error is appended instead, and the connection breaks. If a request makes changes, the \
+        `X-Hyperbytedb-Code` header classifies its first error, unless rows were already sent: `already_exists`, \
+        `policy_conflict` (another default policy) or `other`.\n\n\
         If `query.max_row_limit` is set, a response that is not chunked ends after that many rows, counted over all \
         statements. The remaining statements are not executed. If anything is left out, the last series has \
         `\"partial\":true`; CSV has no such mark. The console and the subcommands are exempt, as is any request with \
@@ -95,10 +94,10 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
     },
     Route {
         description: "Returns the start time and uptime of this node. It returns 503 while the node cannot store \
-        writes, its [member state](clustering.md#member-states) allows no queries, or it has \
-        [a gap](cluster-damage.md#what-a-node-lacks) that a peer does not have. With `allow_unjoined=true`, a node that \
-        has not joined its cluster yet counts as ready. With a duration such as `max_lag=30s`, it also returns 503 \
-        while the node [may be stale](clustering.md#a-node-that-is-cut-off) by more than that.",
+        writes, its [member state](clustering.md#member-states) allows no queries, or it [lacks \
+        writes](cluster-damage.md#what-a-node-lacks) while a complete peer responds. With `allow_unjoined=true`, a \
+        node that has not joined its cluster yet counts as ready. With a duration such as `max_lag=30s`, it also \
+        returns 503 while the node [may be stale](clustering.md#a-node-that-is-cut-off) by more than that.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/ready""#,
         ..Route::probe("/ready", "GET, HEAD", RouteAction::Ready)
     },
@@ -199,12 +198,12 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::management("/api/v2/resources", "GET, OPTIONS")
     },
     Route {
-        description: "`GET` lists the [logins for 1.x clients](tokens.md#users-and-logins); `token` selects one by its \
-        name. `POST` creates one like a token, with its name in `token`.",
+        description: "`GET` lists the [1.x accounts](tokens.md#users-and-logins), which are names and passwords for \
+        clients of 1.x; `token` selects one by its name. `POST` creates one like a token, with its name in `token`.",
         ..Route::management("/private/legacy/authorizations", "GET, POST, OPTIONS")
     },
     Route {
-        description: "`GET` returns a login, `PATCH` changes its `status` or `description`, and `DELETE` drops it. \
+        description: "`GET` returns a 1.x account, `PATCH` changes its `status` or `description`, and `DELETE` drops it. \
         `POST` on `ID/password` sets its `password`.",
         ..Route::management(
             "/private/legacy/authorizations/{id}",
@@ -217,7 +216,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Gives the calling user the new `password`. The header `Authorization: Basic` must have the user's name \
-        and current password. Tokens and [logins](tokens.md#users-and-logins) are refused.",
+        and current password. Tokens and [1.x accounts](tokens.md#users-and-logins) are refused.",
         ..Route::management("/api/v2/me/password", "PUT, OPTIONS")
     },
     Route {
@@ -280,7 +279,9 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Returns, changes or deletes a task. `PATCH` takes `flux`, `description`, `status`, `name`, \
-        `every`, `cron` and `offset`. The last four rewrite `option task`; the rest of the script stays byte for byte.\n\n\
+        `every`, `cron` and `offset`. The last four rewrite `option task`; the rest of the script stays byte for byte. \
+        A `PATCH` with the body `{}` or with a changed script [makes the caller the owner](tasks.md#rights) of the \
+        task.\n\n\
         | `{id}` | Method | Effect |\n\
         |---|---|---|\n\
         | `ID/runs` | `GET` | lists the requested runs that have not ended and the last 20 that have, newest \
@@ -445,8 +446,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `format=days` | Lists the days that contain points. Also lists each measurement's columns. |\n\
         | `format=expiry` | Returns a cutoff time in nanoseconds for each retention policy. Points older than the \
         cutoff may have expired. |\n\
-        | `format=history` | Says whether the node knows the `mark` of [a copy](recovery.md), and returns the next \
-        one. |\n\
+        | `format=history` | Takes the [`mark`](format.md#marks) that is stored in an export, and says whether the \
+        node knows it. Also returns the mark to store next. |\n\
         | `format=wait` | Waits for earlier writes to other members. After a timeout, `undelivered_from` names \
         them. |\n\
         | `format=iceberg_tables` | Lists the tables, columns and days for `export --iceberg`. `db` is \
@@ -475,7 +476,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         first 20 `failures` and `warnings`. |\n\n\
         `POST` starts an export after any that is in progress, waits for it and returns the status. If \
         anything fails, the response is 500 with the first failure. A node that is not the leader responds \
-        with 503. With `take_over=true`, the export [takes the tables over](iceberg.md#after-a-restore).",
+        with 503. With `take_over=true`, the export [takes the tables over](iceberg.md#after-a-restore), which deletes \
+        from them the points that the node lacks, except expired ones.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/iceberg""#,
         ..Route::for_admins("/api/v1/iceberg", "GET, POST", RouteAction::Iceberg)
     },
@@ -676,8 +678,9 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         )
     },
     Route {
-        description: "[Accepts the loss](cluster-damage.md#no-node-has-the-points) of points on all members, and deletes no point there. \
-        The body is `{\"db\":\"…\",\"measurement\":\"…\"}`. `accepted` in the response lists the tables and times.",
+        description: "[Accepts the loss](cluster-damage.md#no-node-has-the-points) of points on all members. It \
+        deletes no point from any node, but S3 mirrors and exports then lose the points that the nodes lack. The body \
+        is `{\"db\":\"…\",\"measurement\":\"…\"}`. `accepted` in the response lists the tables and times.",
         ..Route::for_admins(
             "/cluster/accept-loss",
             "POST",

@@ -13,9 +13,9 @@ section! {
     /// [Iceberg tables](iceberg.md) for other query engines. Give every node of a cluster the same values.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Iceberg {
-        /// Where the tables are stored: a directory or `s3://BUCKET/PREFIX`. The endpoint and credentials of a bucket
-        /// come from `storage.s3`. All nodes of a cluster must see the same files there. Under systemd, a directory
-        /// outside `/var/lib/hyperbytedb` needs `ReadWritePaths`. Empty = off.
+        /// Where the tables are stored: a directory or `s3://BUCKET/PREFIX`. The endpoint and credentials of an S3
+        /// bucket come from `storage.s3`. All nodes of a cluster must see the same files there. Under systemd, a
+        /// directory outside `/var/lib/hyperbytedb` needs `ReadWritePaths`. Empty = off.
         pub location: String = String::new(),
         /// Time between the starts of two exports. `0s` = export only on request, and serve the catalog.
         pub interval: DurationSetting = "1h".into(),

@@ -125,7 +125,7 @@ section! {
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub max_concurrent_queries: usize = 0,
         /// Maximum number of concurrent requests. The limit applies separately to writes and to all other requests.
-        /// Excess requests wait in a queue that holds eight times this number, and get 503 if the queue is full. 0 = 16
+        /// Excess requests wait in a queue with room for eight times this number, and get 503 if the queue is full. 0 = 16
         /// per core, with a minimum of 256.
         pub max_concurrent_requests: usize = 0,
         /// Milliseconds that a request may wait in the queue before it gets 503.
@@ -187,7 +187,7 @@ section! {
     /// Directories and limits of the storage engine.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Storage {
-        /// Where to store files: `local` keeps them on the local disk, and `s3` also uploads them to a bucket.
+        /// Where to store files: `local` keeps them on the local disk, and `s3` also uploads them to an S3 bucket.
         pub backend: String = "local".into(),
         /// Directory of the Parquet files.
         pub data_dir: String = "./data/files".into(),
@@ -199,7 +199,7 @@ section! {
         /// 503 if the wait times out.
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub cache_max_memory_mb: usize = 512,
-        /// Minimum free space in MiB on the disks that hold the WAL and the data files. If less space is free, writes
+        /// Minimum free space in MiB on the disks that contain the WAL and the data files. If less space is free, writes
         /// get 503 and `/health` reports the problem, but queries of local files still work. 0 = no limit.
         pub disk_min_free_mb: u64 = 256,
         /// Maximum size of a data file's [summary](long-ranges.md), in percent of the file's size. More space
@@ -211,25 +211,25 @@ section! {
 }
 
 section! {
-    /// The bucket that receives the data files when `storage.backend` is `s3`.
+    /// The S3 bucket that receives the data files when `storage.backend` is `s3`.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct S3 {
-        /// Name of the bucket.
+        /// Name of the S3 bucket.
         pub bucket: String = String::new(),
         /// Prefix of object names. Each node stores its objects in `node-{cluster.node_id}/` under this prefix.
         pub prefix: String = String::new(),
-        /// Region of the bucket. Empty = the region from `AWS_REGION` or the AWS profile, or `us-east-1` if neither
+        /// Region of the S3 bucket. Empty = the region from `AWS_REGION` or the AWS profile, or `us-east-1` if neither
         /// sets one.
         pub region: String = String::new(),
         /// URL of an S3-compatible service. Empty = AWS.
         pub endpoint: String = String::new(),
-        /// Bucket addressing style: `host` (BUCKET.example.com), `path` or `auto`. `auto` uses `host` for AWS and
+        /// How URLs name the S3 bucket: `host` (BUCKET.example.com), `path` or `auto`. `auto` uses `host` for AWS and
         /// `path` for other services.
         pub addressing: String = "auto".into(),
-        /// Whether to send S3's optional checksums: `on`, `off` or `auto`. Buckets with Object Lock require them.
+        /// Whether to send S3's optional checksums: `on`, `off` or `auto`. S3 buckets with Object Lock require them.
         /// `auto` sends them only to AWS, since many other services reject them.
         pub checksums: String = "auto".into(),
-        /// Server-side encryption: `AES256` or `aws:kms`. Empty = the bucket's default encryption.
+        /// Server-side encryption: `AES256` or `aws:kms`. Empty = the S3 bucket's default encryption.
         pub sse: String = String::new(),
         /// KMS key to use when `storage.s3.sse` is `aws:kms`. Empty = the account's default key.
         pub kms_key_id: String = String::new(),
@@ -241,14 +241,14 @@ section! {
         /// PEM file with the CA certificates for `storage.s3.endpoint`. They are trusted in addition to the system's CA
         /// certificates.
         pub ca_path: String = String::new(),
-        /// How long a file stays in the bucket after it has been replaced, for example by a compaction.
+        /// How long a file stays in the S3 bucket after it has been replaced, for example by a compaction.
         pub delete_after: DurationSetting = "1h".into(),
         /// Upload a file once its newest point is this old. For example, `7d` keeps the last week of data only on the
         /// local disk.
         pub upload_after: DurationSetting = "0s".into(),
-        /// Maximum MiB of uploaded files to keep on the local disk. Above this limit, the files with the oldest points
-        /// are removed from the local disk, and queries read them from the bucket. Their downloads may take as much
-        /// again.
+        /// Size in MiB of the cache of uploaded data files on the local disk. When it is full, the node evicts the
+        /// files with the oldest points: it removes them from the disk, and queries read them from the S3 bucket. The
+        /// pieces that queries download go to a second cache of the same size, so leave room for twice this value.
         pub cache_max_mb: u64 = 10_240,
     }
 }
@@ -269,19 +269,20 @@ section! {
     /// Compaction of small data files into larger ones.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Compaction {
-        /// Compact the data files of each day into fewer files. Days that hold little data are combined into a shared
+        /// Compact the data files of each day into fewer files. Days that contain little data are combined into a shared
         /// file.
         pub enabled: bool = true,
         /// Seconds between checks for files to compact. Each flush also triggers a check.
         pub interval_secs: u64 = 300,
         /// While a day is still receiving writes, its files are compacted once this many of them have a similar size.
-        /// 0 = automatic: 4, or 12 under 64 KiB.
+        /// 0 = automatic: 4 files, or 12 if they are smaller than 64 KiB.
         pub min_files_to_compact: usize = 0,
         /// Approximate maximum size of a compacted file in MiB.
         pub target_file_size_mb: u64 = 256,
         /// Seconds that a day must go without writes before its final compaction. That compaction merges all the day's
-        /// files into one, or into several if the result exceeds `compaction.target_file_size_mb`. Unless you lower this
-        /// key or set `compaction.min_files_to_compact`, a day with only files under 64 KiB must also have ended.
+        /// files into one, or into several if the result exceeds `compaction.target_file_size_mb`. If all files of a
+        /// day are smaller than 64 KiB, the compaction also waits until that day has ended, unless you lower this key
+        /// or set `compaction.min_files_to_compact`.
         pub rest_secs: u64 = 3600,
         /// Approximate maximum memory for compactions in MiB.
         /// Lower by default on [small machines](sizing.md#memory-limits).
@@ -317,8 +318,8 @@ section! {
     pub struct Retention {
         /// Remove expired points from the disk. Queries never return expired points, even if this is off.
         pub enabled: bool = true,
-        /// Maximum interval between checks for expired data. After a start or a shortening of its policy, expired data
-        /// stays for this long, at most 30 minutes.
+        /// Maximum interval between checks for expired data. This is also the grace period, up to 30 minutes: after the
+        /// node starts or you shorten a policy, expired points stay on disk for this long.
         pub interval: DurationSetting = "30m".into(),
     }
 }
@@ -330,8 +331,9 @@ section! {
         /// Seconds after which a point in memory is written to a file. Setting it, even to its default, turns off the
         /// postponement of flushes, unless you also set `flush.max_interval_secs`.
         pub interval_secs: u64 = 600,
-        /// Seconds up to which a flush of [many small measurements](storage.md#many-small-measurements) waits. The
-        /// default is `flush.interval_secs` if that is set, or with S3.
+        /// Maximum seconds that points stay in memory when the node postpones the flush of
+        /// [many small measurements](storage.md#many-small-measurements). If you set `flush.interval_secs` or use S3,
+        /// this key defaults to `flush.interval_secs`, so no flush is postponed.
         pub max_interval_secs: u64 = 14_400,
         /// Flush early when the points in memory reach this size in MiB. Must not exceed `storage.cache_max_memory_mb`.
         /// Lower by default on [small machines](sizing.md#memory-limits).
@@ -395,10 +397,11 @@ section! {
         /// `https://hooks.slack.com`. An entry opens all paths of its server to everybody who may create a task. In the
         /// environment variable, separate entries with commas.
         pub allowed_origins: Vec<String> = Vec::new(),
-        /// A run that is later than this sends nothing, if a newer one is due. An alert skips such runs.
+        /// If a run of a task is late by more than this and a newer run is due, the late run sends no requests. An
+        /// alert skips such runs.
         pub max_delay: DurationSetting = "1h".into(),
-        /// After a start, checks and senders that have missed runs wait this long, so that agents can deliver the points
-        /// that they have kept. `0s` = no wait.
+        /// After the node starts, tasks that check data or send requests wait this long before they make their missed
+        /// runs, so that agents can first deliver the points that they have buffered. `0s` = no wait.
         pub start_delay: DurationSetting = "15s".into(),
     }
 }
@@ -419,8 +422,8 @@ section! {
         /// form.
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub page_cache_mb: usize = 64,
-        /// Maximum number of `GROUP BY time` buckets in a statement, and of windows in Flux. 0 = no limit, except for
-        /// [that of Flux](flux.md#limits).
+        /// Maximum number of time buckets of `GROUP BY time` in a statement, and of windows in Flux. 0 = no limit,
+        /// except for [that of Flux](flux.md#limits).
         pub max_select_buckets: usize = 0,
         /// Maximum number of rows in a response of `/query` that is not chunked. A response that is cut short says
         /// `"partial":true`. 0 = no limit.
@@ -450,8 +453,8 @@ section! {
     pub struct Cardinality {
         /// Maximum number of measurements in a database. 0 = no limit.
         pub max_measurements_per_database: usize = 0,
-        /// Maximum number of distinct values per tag key in a measurement. 0 = no limit, which is the default in place
-        /// of InfluxDB 2.x.
+        /// Maximum number of distinct values per tag key in a measurement. 0 = no limit. If the node
+        /// [replaces InfluxDB 2.x in a container](drop-in.md#in-place-of-2x), the default is 0.
         pub max_tag_values_per_measurement: usize = 100_000,
         /// Maximum number of series in a database. 0 = no limit.
         pub max_series_per_database: usize = 10_000_000,

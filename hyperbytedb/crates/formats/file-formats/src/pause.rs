@@ -1,7 +1,11 @@
 //! Sources that report when they wait for more input.
 //!
-//! A pipe fails a read with [`io::ErrorKind::WouldBlock`] to let its consumer act on what has arrived. The readers of
-//! this crate's text pass that on, and continue where they were. Such a source must not report pauses in a busy loop.
+//! When no input has arrived for a while, a source such as a pipe may fail a read with [`io::ErrorKind::WouldBlock`].
+//! That is a pause: it lets the consumer act on what it has read so far. This crate's text readers return the error to
+//! their caller, and the next read continues where they were.
+//!
+//! A source must wait for input before it reports another pause, because a consumer may read again at once, and would
+//! otherwise spin.
 
 use std::io::{self, Read};
 

@@ -1,7 +1,7 @@
 import "array"
 import "experimental"
 
-// What a test does with its input.
+// Returns its input unchanged. A test passes its input tables through it, so setting this option changes how they are loaded.
 option load = (tables=<-) => tables
 
 _refuseRows = (tables=<-, msg) => tables |> filter(fn: (r) => die(msg))

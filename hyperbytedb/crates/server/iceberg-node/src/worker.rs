@@ -27,7 +27,8 @@ use crate::status::{ExportRequestError, ExportState, ExportStatus, RunSummary};
 
 /// How often the worker checks its schedule and its leadership.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// The longest time between two reads of the last success by a node that does not export.
+/// A node that does not export reads the time of the last successful export from the location, in order to report it.
+/// This is the longest interval between two such reads.
 const MAX_REFRESH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The worker that exports the tables when they are due.

@@ -290,7 +290,7 @@ pub fn plan_tasks(schema: &Schema, tasks: &[SourceTask]) -> Result<SchemaPlan, S
                     definition.is_active = false;
                     plan.notes.push(format!(
                         "task {:?} is inactive, because its owner was not migrated or has other rights here; take it \
-                         over with an empty PATCH{last_step}",
+                         over by sending PATCH /api/v2/tasks/ID with the body {{}}{last_step}",
                         definition.name
                     ));
                 }

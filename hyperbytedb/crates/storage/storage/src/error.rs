@@ -95,7 +95,8 @@ pub enum StorageError {
     StoreFailed { path: PathBuf, message: String },
     #[error(
         "file {path} is corrupt: {message}; unless a peer or an S3 bucket has it, restore it from a backup, \
-         or give up its points as docs/damage.md says"
+         or give up its points. See \"A data file is corrupt\" in docs/damage.md, or for a cluster \
+         \"A member's data file is corrupt\" in docs/cluster-damage.md"
     )]
     CorruptFile { path: PathBuf, message: String },
     #[error(
@@ -115,9 +116,10 @@ pub enum StorageError {
         repair: RepairSource,
     },
     #[error(
-        "the WAL in {path} is not the one that the catalog names, as after a start without its disk, and a start \
-         would lose its points. Nothing was changed. If storage.wal_dir and storage.meta_dir are right and their \
-         disks are mounted, {} takes those points in; deleted points may return",
+        "the WAL in {path} is not the one that the catalog names: the node has run with another WAL, for example \
+         while this disk was not mounted. The node does not start, because it would lose the points in this WAL. \
+         Nothing was changed. Check that storage.wal_dir and storage.meta_dir are right, and that their disks are \
+         mounted. If so, run {}, which adds this WAL's points to the node; deleted points may return",
         recover_command("--from files")
     )]
     ForeignWal { path: PathBuf },
@@ -205,8 +207,8 @@ pub enum StorageError {
     )]
     PeersRecover { files: usize },
     #[error(
-        "the catalog is intact, and a node with peers or evicted files cannot take in its {files} orphan(s): read \
-         them on a second node, as docs/damage.md says"
+        "the catalog is intact, and a node with peers or evicted files cannot take in its {files} orphan(s): see \
+         \"Read files on a second node\" in docs/damage.md"
     )]
     OrphansNeedSecondNode { files: usize },
     #[error(

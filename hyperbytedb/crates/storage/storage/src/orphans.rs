@@ -103,7 +103,10 @@ pub(crate) fn sweep(
             Ok(())
         };
         if let Err(error) = outcome {
-            tracing::error!(%error, "a file that is not in the catalog stays until the next start");
+            tracing::error!(
+                %error,
+                "cannot rename or remove a file that is not in the catalog; the next start will try again"
+            );
         }
     }
 
@@ -230,7 +233,7 @@ pub(crate) fn kept_warning(state: &EngineState) -> Option<String> {
     }
 
     let advice = if state.replication.source.is_some() || state.data_files.has_evicted_files() {
-        "Read them on a second node, as docs/damage.md says".to_string()
+        "To get those points, see \"Read files on a second node\" in docs/damage.md".to_string()
     } else {
         format!(
             "To take them in, stop the node and run {}, after which deleted points may return",

@@ -41,7 +41,7 @@ pub const PLACEHOLDER_TOKEN: &str = "none";
 /// The node that a command connects to, and the credentials.
 #[derive(Debug, Clone, Args)]
 pub struct Connection {
-    /// URL of the node, or its HOST:PORT. `hyperbytedb login` stores another default
+    /// URL of the node, or its HOST:PORT. An address saved by `hyperbytedb login` replaces the default
     #[arg(
         long,
         global = true,

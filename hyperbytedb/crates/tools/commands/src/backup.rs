@@ -47,8 +47,8 @@ const UNKNOWN_BACKUP: &str = "the node that answered does not know this backup. 
 
 /// Back up a running node, or list and verify backups.
 ///
-/// A backup is stored in a directory or in `s3://BUCKET/PREFIX`. Access to the bucket is configured in `storage.s3` of
-/// `--config`. Files that an earlier backup has stored there are not copied again.
+/// A backup is stored in a directory or in `s3://BUCKET/PREFIX`. Access to the S3 bucket is configured in `storage.s3`
+/// of `--config`. Files that an earlier backup has stored there are not copied again.
 #[derive(Debug, Clone, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct BackupCommand {

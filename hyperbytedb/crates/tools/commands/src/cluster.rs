@@ -45,8 +45,8 @@ enum ClusterSubcommand {
         /// Also compare the data of all nodes, and list the days that differ
         #[arg(long)]
         digests: bool,
-        /// Wait until there is a leader, and all nodes vote, have every write and change made so far and can get new ones;
-        /// fail after SECS seconds
+        /// Wait until the cluster has a leader, and every node votes, has all writes and schema changes made so far,
+        /// and can receive new ones. Fail after SECS seconds
         #[arg(long, value_name = "SECS")]
         wait_equal: Option<u64>,
         /// Repeat every SECS seconds until interrupted
@@ -62,15 +62,23 @@ enum ClusterSubcommand {
         /// The node's `cluster.cluster_addr`
         addr: String,
     },
-    /// Remove a node permanently, after the other nodes have fetched its points
+    /// Remove a node from the cluster permanently.
+    ///
+    /// If the node is running, it stops serving clients, and the other members fetch its points before it is removed.
+    /// If the node is gone, the cluster loses the writes that the node had not replicated yet.
     RemoveNode {
         /// The node's `cluster.node_id`
         node_id: u32,
-        /// The node's `cluster.cluster_addr`; required if it has not been seen since the queried node started
+        /// The node's `cluster.cluster_addr`. Required if the node at `--url` has not heard from it since its own start
         addr: Option<String>,
     },
-    /// End the errors and warnings about lost points of a measurement on all nodes. It deletes no point there,
-    /// but exports and S3 mirrors then drop the points that the nodes lack
+    /// Give up the lost points of a measurement, and end the errors and warnings about them.
+    ///
+    /// Use this if no node has those points any more. All members must be running, because they first fetch from each
+    /// other the points that still exist. The command deletes no point from any node.
+    ///
+    /// It can cause deletions in S3 mirrors and in Parquet and Iceberg exports. These may still have the lost points,
+    /// and keep them until you accept the loss. Afterwards, their next update removes the points that the nodes lack.
     AcceptLoss {
         /// The measurement's database
         #[arg(long, visible_alias = "db")]

@@ -18,7 +18,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Compact the data files of a running node.
 ///
-/// Compaction leaves one file for each time partition, or for several old and small ones.
+/// Compaction leaves one file for each time partition of a measurement. Old partitions with little data share a file.
 #[derive(Debug, Clone, Args)]
 pub struct CompactCommand {
     /// Compact only this database

@@ -75,16 +75,21 @@ pub struct ExportCommand {
     iceberg: bool,
     /// With `--parquet` or `--iceberg`: directory or `s3://BUCKET/PREFIX` to write to.
     ///
-    /// Access to the bucket is configured in `storage.s3` of `--config`.
+    /// Access to the S3 bucket is configured in `storage.s3` of `--config`.
     #[arg(long, requires = "files")]
     to: Option<String>,
     /// With `--iceberg`: how long replaced snapshots and their files stay, for queries that are running [default: 1d]
     #[arg(long, value_parser = parse_keep, value_name = "DURATION")]
     #[arg(requires = "to", conflicts_with = "parquet")]
     keep: Option<Duration>,
-    /// With `--parquet` or `--iceberg`: make the copy follow this node after a restore, a reset or the loss of a member.
+    /// With `--parquet` or `--iceberg`: overwrite an export that may have points which this node lacks.
     ///
-    /// The points that the node lacks are removed from the copy, unless they are old enough to have expired.
+    /// Without this flag, a node refuses to change its earlier export after it was restored or reverted to a disk
+    /// snapshot, and to change the export of another node. In a cluster, the flag also skips the wait for the writes of
+    /// other members, so use it there only if a member is lost for good.
+    ///
+    /// This deletes from the export all points that the node lacks, except those that are old enough to have expired.
+    /// To keep them, export to a new location instead.
     #[arg(long, requires = "to")]
     take_over: bool,
     /// With `--parquet`: precision of timestamps; many programs support nothing finer than `us`

@@ -89,7 +89,7 @@ const USAGE: &str = "Usage of influxd, as provided by HyperbyteDB:
   influxd init [-config FILE]
         Create the database and users of a new node, run its init scripts, and exit.
   influxd backup [-portable] [-db NAME] [-host HOST:8088] [-config FILE] DIRECTORY
-        Back up a running node, in HyperbyteDB's format. A directory may hold many backups, each one complete.
+        Back up a running node, in HyperbyteDB's format. A directory may contain many backups, each one complete.
   influxd restore -portable [-db NAME [-newdb NAME]] [-host HOST:8088] [-config FILE] DIRECTORY
         Restore databases to a running node, from a backup of HyperbyteDB or of InfluxDB.
         -missing-shards-are-empty accepts a backup of InfluxDB that lacks the archive of a shard.
@@ -98,7 +98,7 @@ const USAGE: &str = "Usage of influxd, as provided by HyperbyteDB:
   influxd version
 
 With authentication, backup and restore log in with INFLUX_USERNAME and INFLUX_PASSWORD, or else with
-INFLUXDB_ADMIN_USER and INFLUXDB_ADMIN_PASSWORD, or else with what `hyperbytedb login` has stored for their node.
+INFLUXDB_ADMIN_USER and INFLUXDB_ADMIN_PASSWORD, or else with the credentials that `hyperbytedb login` has saved for the node.
 ";
 
 const CONFIG_HEADER: &str = "\

@@ -24,7 +24,7 @@ use crate::node_directories::{absolute_engine_config, describe_directories};
 /// The number of series of a file that are printed as text.
 const MAX_PRINTED_SERIES: usize = 20;
 
-/// Inspect the files of a running node, or of a copy
+/// Inspect the files of a running node, or of a copy of its directories
 #[derive(Debug, Clone, Args)]
 pub struct InspectCommand {
     #[command(subcommand)]
@@ -46,7 +46,7 @@ enum InspectSubcommand {
     Orphans,
     /// Check every file against its checksums
     Verify,
-    /// List this node's files in the bucket that are missing, differ in size or are no longer needed
+    /// List this node's files in the S3 bucket that are missing, differ in size or are no longer needed
     Bucket {
         /// Also check every file against its checksums
         #[arg(long)]

@@ -25,17 +25,18 @@ const SESSION_PATH: &str = "/api/v1/session";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Store the address and the credentials of a node, for all other commands.
+/// Save the address and the credentials of a node, for all other commands.
 ///
-/// On a terminal, the command asks for what the options leave open. It checks the answers, and stores them in
-/// `~/.config/hyperbytedb/login.json`, which only you can read. Health checks, backups and restores stay with the node on
-/// this machine.
+/// On a terminal, the command asks for anything that the options do not give. It checks the answers, and saves them in
+/// `~/.config/hyperbytedb/login.json`, which only you can read.
+///
+/// Health checks, backups and restores ignore a saved address of another node, and still use the node on this machine.
 #[derive(Debug, Clone, Args)]
 pub struct LoginCommand {
     /// URL of the node, or its HOST:PORT (default: the node of --config, or else 127.0.0.1:8086, with HTTPS if --ca is given)
     #[arg(long, env = "HYPERBYTEDB_URL", hide_env_values = true, value_parser = parse_database_url)]
     url: Option<Url>,
-    /// PEM file with the node's CA or its own certificate. Its path is stored, so it must stay there
+    /// PEM file with the node's CA or its own certificate. Only its path is saved, so do not move the file
     #[arg(long)]
     ca: Option<PathBuf>,
     /// User name. The password is read from HYPERBYTEDB_PASSWORD or --password-file, or asked for

@@ -39,14 +39,23 @@ pub struct RestoreCommand {
     /// Name of the backup, as printed by `backup list` (default: the newest)
     #[arg(long)]
     manifest: Option<String>,
-    /// Delete the node's data first, and let the backup replace the contents of its bucket.
+    /// Replace a node that has data. This deletes all that the backup lacks, including newer points, users and tokens.
     ///
-    /// If data files or WAL entries are unknown to the node's catalog, its local data is moved aside instead.
+    /// Without this flag, the command refuses directories that are not empty. With it, the command first copies the
+    /// backup, and then deletes the node's data files, WAL and catalog.
+    ///
+    /// If the directories contain data files or WAL entries that the node's catalog does not know, the command still
+    /// restores the backup. But it then keeps the WAL, the catalog and the data files that the backup lacks, in folders
+    /// named `.replaced-N`.
+    ///
+    /// If the node has an S3 mirror, the restored data replaces that mirror when the node starts. Files that the backup
+    /// lacks are deleted from the S3 bucket after `storage.s3.delete_after`.
     #[arg(long)]
     force: bool,
     /// Restore only this database, to the node at `--url`.
     ///
-    /// The node must not have the database. Files from a bucket are kept in `TMPDIR` in the meantime.
+    /// The node must not have a database of that name; use `--as` to choose another name. If the backup is in S3, the
+    /// command downloads its files to `TMPDIR`.
     #[arg(long, visible_alias = "db", conflicts_with = "force")]
     database: Option<String>,
     /// Name of the restored database (default: its original name)

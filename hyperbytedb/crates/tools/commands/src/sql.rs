@@ -24,7 +24,7 @@ use self::session::SqlSession;
 pub struct SqlCommand {
     /// Statement to run (default: a prompt on a terminal, otherwise read statements from standard input)
     statement: Option<String>,
-    /// Database of the tables whose names have none
+    /// Database to use for tables that the statement names without a database
     #[arg(long, short, visible_alias = "db")]
     database: Option<String>,
     /// Output format (default: `table` on a terminal, `csv` otherwise)

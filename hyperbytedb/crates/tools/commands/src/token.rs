@@ -16,8 +16,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Create, list and revoke tokens.
 ///
-/// A token is a credential with rights on single buckets. A bucket is `database`, which means its default retention
-/// policy, or `database/policy`. A new token may also read the organization, if its creator may.
+/// A token is a credential with rights on single buckets. Name a bucket as `database/policy`, or as `database` for the
+/// default retention policy of that database. If you may read the organization, so may the tokens that you create.
 #[derive(Debug, Clone, Args)]
 pub struct TokenCommand {
     #[command(subcommand)]
@@ -64,7 +64,7 @@ struct NewToken {
     /// What the token is for
     #[arg(long, default_value = "")]
     description: String,
-    /// The user that the token belongs to, and with whom it is dropped (default: the one who creates it)
+    /// The user that the token belongs to (default: you). Dropping that user also deletes the token
     #[arg(long, value_name = "USER")]
     owner: Option<String>,
 }

@@ -36,13 +36,13 @@ _escapeForSlack = (text) => {
     return strings.replaceAll(v: withoutOpenings, t: ">", u: "&gt;")
 }
 
-// A receiver for Slack. The secret holds the URL of an incoming webhook.
+// A receiver for Slack. The secret contains the URL of an incoming webhook.
 slack = (secret) => _jsonReceiver(secret: secret, body: (message) => ({text: _escapeForSlack(text: message.text), mrkdwn: false}))
 
 // Discord cannot turn off its Markdown, which would swallow the underscores and backslashes of names.
 _codeBlock = (text) => "```\n" + strings.replaceAll(v: text, t: "```", u: "'''") + "\n```"
 
-// A receiver for Discord. The secret holds the URL of a webhook.
+// A receiver for Discord. The secret contains the URL of a webhook.
 discord = (secret) =>
     _jsonReceiver(secret: secret, body: (message) => ({content: _codeBlock(text: message.text), allowed_mentions: {parse: []}}))
 
@@ -57,7 +57,7 @@ _adaptiveCard = (text) =>
                 |> array.map(fn: (x) => ({type: "RichTextBlock", inlines: [{type: "TextRun", text: x}]})),
     })
 
-// A receiver for Microsoft Teams. The secret holds the URL of a workflow's webhook.
+// A receiver for Microsoft Teams. The secret contains the URL of a workflow's webhook.
 teams = (secret) =>
     _jsonReceiver(
         secret: secret,
@@ -72,7 +72,7 @@ teams = (secret) =>
         },
     )
 
-// A receiver for a chat of Telegram. The secret holds the URL of the bot's `sendMessage`.
+// A receiver for a chat of Telegram. The secret contains the URL of the bot's `sendMessage`.
 telegram = (secret, chat) => _jsonReceiver(secret: secret, body: (message) => ({chat_id: chat, text: message.text}))
 
 // ntfy takes more than 4,096 bytes for an attachment. A character has at most four.
@@ -82,11 +82,11 @@ _fitForNtfy = (text) => {
     return if byteCount < 4096 then text else _shorten(v: text, n: 1000)
 }
 
-// A receiver for ntfy. The secret holds the URL of a topic.
+// A receiver for ntfy. The secret contains the URL of a topic.
 ntfy = (secret) =>
     _receiver(secret: secret, contentType: "text/plain; charset=utf-8", body: (message) => bytes(v: _fitForNtfy(text: message.text)))
 
-// A receiver that posts the result of `body` as JSON, with the `headers`. The `message` has `alert`, `began`, `ended` and `text`. The secret holds the URL.
+// A receiver that posts the result of `body` as JSON, with the `headers`. The `message` has `alert`, `began`, `ended` and `text`. The secret contains the URL.
 webhook = (secret, headers={}, body=(message) => message) => _jsonReceiver(secret, body, headers)
 
 // A message in which no series begins or ends.

@@ -1,7 +1,8 @@
 //! `http.post` and `secrets.get`, which only the run of a task may call.
 //!
-//! They are declared as functions of tables, so they are never evaluated for several rows at once, where a branch that
-//! no row takes would send and equal requests would become one.
+//! They are declared as functions of tables, because the interpreter never evaluates those for several rows at once.
+//! Such an evaluation would be wrong for a function that sends requests. It would send from a branch of an `if` that no
+//! row takes, and it would send only one request for several rows whose requests are equal.
 
 use super::arguments::{Any, Bytes, Text, wrong_type};
 use super::declare::declare;

@@ -251,7 +251,8 @@ async fn execute(
     ));
 
     let result = async {
-        let advice = "its owner; take the task over with an empty PATCH";
+        // The console replaces the words after the semicolon with advice of its own.
+        let advice = "its owner; to run the task with your rights, send PATCH /api/v2/tasks/ID with the body {}";
         let request = TaskRun {
             is_trial: purpose == Purpose::Trial,
             task: running_task(task, purpose),

@@ -19,8 +19,9 @@ use super::service::QueryService;
 use super::stack::{Read, ReadOrigin, RunningRead, SlotPools, SummaryUnit};
 use super::stream::ResultStream;
 
-/// Sends one chunk at the pace at which the client reads. Returns false if the export must stop; an empty chunk only
-/// asks for that.
+/// Sends one chunk at the pace at which the client reads. Returns false if the export must stop.
+///
+/// An empty chunk is not sent, so a writer can pass one just to find out whether it must stop.
 pub type SendChunk<'a> = &'a mut dyn FnMut(Bytes) -> bool;
 
 /// Writes an export, or returns why it cannot. The context has its memory limit, and tells when it must stop.

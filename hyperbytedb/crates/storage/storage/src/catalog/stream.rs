@@ -49,7 +49,7 @@ pub struct StreamDefinition {
     pub name: String,
     pub description: String,
     pub remote: ResourceId,
-    /// The stream ends with it.
+    /// The local bucket whose points are sent. Deleting that bucket also ends the stream.
     pub bucket: ResourceId,
     pub remote_bucket: RemoteBucket,
     /// Only shown to clients, since there is no queue.

@@ -173,7 +173,8 @@ fn keep_copy(state: &EngineState, wal_id: Option<WalId>) -> Result<()> {
     tracing::warn!(
         copy = %path.display(),
         "the catalog names another WAL than this one, whose writes may have reached no peer. The node keeps a copy \
-         of it: read that on a second node as docs/damage.md says, or remove it"
+         of it: read that on a second node, or remove it. See \"A member's WAL or catalog is damaged\" in \
+         docs/cluster-damage.md"
     );
     Ok(())
 }

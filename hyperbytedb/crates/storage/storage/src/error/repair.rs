@@ -8,6 +8,10 @@ use super::StorageError;
 const MOVE_ASIDE: &str = "move storage.data_dir, storage.wal_dir and storage.meta_dir aside";
 const UNDELIVERED: &str = "Its undelivered points, which only this node has, are then missing, although the nodes \
     compare as equal: to get them back, see \"Read files on a second node\" in docs/damage.md";
+const DAMAGED_MEMBER: &str =
+    "For all steps, see \"A member's WAL or catalog is damaged\" in docs/cluster-damage.md";
+const LOST_MEMBER: &str =
+    "For all steps, see \"A member has lost everything\" in docs/cluster-damage.md";
 
 /// A process has one command line, and its messages arise far from where that is parsed.
 static CONFIG_FLAG: OnceLock<String> = OnceLock::new();
@@ -62,7 +66,8 @@ impl RepairSource {
             ),
             Self::Bucket => recover_from_bucket(),
             Self::Peers => format!(
-                "{}. If no other node is left, move nothing, and restore it from its S3 bucket or a backup instead",
+                "{}. If no other node is left, move nothing, and restore it from its S3 bucket or a backup instead. \
+                 {LOST_MEMBER}",
                 copy_peers()
             ),
         }
@@ -79,7 +84,10 @@ impl RepairSource {
                 "{}. If nothing was uploaded yet, see \"Rebuild the catalog\" in docs/damage.md",
                 recover_from_bucket()
             ),
-            Self::Peers => format!("{}. If no other node is left, {rebuild}", copy_peers()),
+            Self::Peers => format!(
+                "{}. If no other node is left, {rebuild}. {DAMAGED_MEMBER}",
+                copy_peers()
+            ),
         }
     }
 
@@ -92,7 +100,7 @@ impl RepairSource {
         match self {
             Self::Files | Self::Bucket => rebuild,
             Self::Peers => format!(
-                "To repair the node, {}. If no other node is left, {rebuild}",
+                "To repair the node, {}. If no other node is left, {rebuild}. {DAMAGED_MEMBER}",
                 copy_peers()
             ),
         }
@@ -107,7 +115,7 @@ impl RepairSource {
             ),
             Self::Peers => format!(
                 "To repair the node, move that directory aside and start the node, which then gets its latest points \
-                 from its peers. {UNDELIVERED}"
+                 from its peers. {UNDELIVERED}. {DAMAGED_MEMBER}"
             ),
         }
     }

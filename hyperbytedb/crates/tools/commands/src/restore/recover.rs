@@ -24,13 +24,14 @@ const CATALOG_CONTENTS: &str = "users and their privileges, tokens, bucket ids a
 pub(super) const EXPORT_ADVICE: &str = "Parquet and Iceberg exports need a decision now, since they may have points that the node \
     lacks: export to a new location, or pass --take-over once. See docs/recovery.md\n";
 
-/// Recover a node from its bucket, or rebuild its catalog from the data files.
+/// Recover a node from its S3 mirror, or rebuild its catalog from the data files.
 ///
-/// A recovery from the bucket is refused while the node that owns it is running.
+/// `--from s3` brings back the schema, the users and all uploaded points. It is refused while the node that owns the
+/// mirror is running.
 ///
-/// `--from files` is for a catalog that is lost or corrupt, or whose files are missing, for a WAL that a start
-/// refuses, and for orphans. It reads the data files, the orphans, the WAL, and all that the old catalog still has.
-/// Deleted points may return.
+/// `--from files` rebuilds the catalog. Use it if the catalog is lost or corrupt, if data files are missing, if the
+/// node refuses to start with its WAL, or to add orphans (data files that the catalog does not list) to the catalog. It
+/// reads the data files, the WAL, and all that the old catalog still has. Deleted points may return.
 ///
 /// Without an old catalog, these are lost: users and their privileges, tokens, bucket ids and mappings, tasks, secrets,
 /// continuous queries, subscriptions, replication streams, renames, changes of field types, the durations of retention
@@ -40,10 +41,21 @@ pub struct RecoverCommand {
     /// Source to recover from
     #[arg(long, value_parser = ["files", "s3"])]
     from: String,
-    /// With `s3`: replace the node, and move aside what the bucket lacks. With `files`: go on if all files are missing
+    /// Go on although the node may lose points that it had.
+    ///
+    /// With `--from s3`: replace the node that is in the directories, which must otherwise be empty. The command moves
+    /// the WAL, the catalog and the data files that the S3 mirror lacks to folders named `.replaced-N`, and prints how
+    /// to get their points back. It deletes the local data files that the mirror has too.
+    ///
+    /// `--from s3` also needs this flag if `cluster.peers` names other members. The recovered node cannot rejoin them,
+    /// so use it there only if all members have lost their data.
+    ///
+    /// With `--from files`: rebuild the catalog although none of its data files is in `storage.data_dir`. The new
+    /// catalog omits those files, so the node loses all their points. First check that the disk is mounted.
     #[arg(long)]
     force: bool,
-    /// With `s3`: go on if objects are missing or corrupt. Queries that need them fail until they are put back
+    /// With `--from s3`: go on if data files are missing or corrupt in the S3 bucket. Queries that need those files
+    /// fail until you put them back
     #[arg(long)]
     skip_missing: bool,
 }
@@ -93,7 +105,7 @@ fn recover_from_files(
         return Err(format!(
             "{files} data file(s) are only in the bucket, so the files on this disk are incomplete: use {}, which \
              moves aside what has not reached the bucket, and says how to get it back. If a start refuses only the \
-             WAL, move that away instead, and read it on a second node as docs/damage.md says",
+             WAL, move that away instead, and see \"Read files on a second node\" in docs/damage.md",
             recover_command("--from s3 --force")
         )
         .into());
@@ -148,7 +160,7 @@ fn print_files(report: &RecoveryReport) {
     for path in &report.left_out {
         print(&format!(
             "set aside: {path}, whose database, policy, measurement or field seems to have been dropped, or has \
-             another type or column now. A second node can read it: see docs/damage.md\n"
+             another type or column now. To get its points, see \"Read files on a second node\" in docs/damage.md\n"
         ));
     }
     for (path, reason) in &report.unreadable {

@@ -58,8 +58,13 @@ pub(super) fn explain_refusal(
         message +=
             "The bucket then loses the files that the backup lacks, even those that only it has. ";
     }
+    let section = if config.cluster.enabled {
+        "\"A member has lost everything\" in docs/cluster-damage.md"
+    } else {
+        "\"A node has lost everything\" in docs/damage.md"
+    };
     Ok(format!(
-        "{message}To keep the points that the backup lacks in service, {better_way}. See docs/damage.md"
+        "{message}To keep the points that the backup lacks in service, {better_way}. See {section}"
     ))
 }
 

@@ -1,7 +1,8 @@
 //! Looks up abbreviations such as `CEST` in the rules of time zones.
 //!
-//! Seasons are numbered from January 2025: even ones are in mid-January, and odd ones in mid-July. Two in a row have
-//! both abbreviations of a zone.
+//! To find out which abbreviations a zone uses, this module samples it every half year, and calls each sample a season.
+//! Season 0 is mid-January 2025, season 1 is mid-July 2025, and so on. Two consecutive seasons therefore show both the
+//! zone's abbreviation for winter and the one for summer.
 
 use time_zones::Zone;
 

@@ -28,7 +28,10 @@ pub struct SlotTable {
     keys: Vec<(u32, i64)>,
 }
 
-/// The number of buckets between two starts. Rounds up, because the earliest possible bucket is cut short.
+/// The number of the time bucket that begins at `start`, where bucket 0 begins at `origin`.
+///
+/// The division rounds up because bucket 0 may be shorter than the others: a bucket that would begin before `i64::MIN`
+/// begins there instead.
 fn bucket_number(window: BucketInterval, origin: i64, start: i64) -> u64 {
     start
         .abs_diff(origin)

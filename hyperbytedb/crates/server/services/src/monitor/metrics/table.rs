@@ -92,7 +92,7 @@ const METRICS: &[Metric] = &[
         names::DISK_FREE,
         MetricKind::Gauge,
         &["disk"],
-        "Free disk space in bytes. The `disk` label is `data`, `wal` or `meta`, for the disk that holds \
+        "Free disk space in bytes. The `disk` label is `data`, `wal` or `meta`, for the disk that contains \
          `storage.data_dir`, `storage.wal_dir` or `storage.meta_dir`.",
     ),
     gauge(
@@ -167,10 +167,11 @@ const METRICS: &[Metric] = &[
         WRITE_REFUSALS,
         MetricKind::Counter,
         &["cause"],
-        "Writes of clients that got an error status. The `cause` label is `server` for 5xx and `client` for 4xx, or \
-         `unsupported_values` if remote write 2.0 lacks only what is never stored, such as NaN. A 401 for a request \
-         with a length but without credentials counts later, and only if the request has not returned with credentials \
-         within ten seconds.",
+        "Writes of clients that got an error status. The `cause` label is `server` for 5xx and `client` for 4xx. It is \
+         `unsupported_values` if the node has stored a Prometheus remote write 2.0 except for values that it never \
+         stores, such as NaN. Some clients send credentials only after a 401. A 401 for a request with a known length \
+         and no credentials therefore counts only if the client does not repeat the request with credentials within \
+         ten seconds.",
     ),
     counter(names::POINTS, "Points stored."),
     counter(
@@ -287,7 +288,7 @@ const METRICS: &[Metric] = &[
         &["kind"],
         "Compactions, by `kind`. `tier` merges similarly sized files of a day that is still receiving writes. `settle` \
          merges all files of a day once its writes have stopped. `absorb` merges late points into existing files. \
-         `widen` combines days that hold little data. `split` divides a file into files with shorter time ranges. \
+         `widen` combines days that contain little data. `split` divides a file into files with shorter time ranges. \
          `clean` removes deleted points.",
     ),
     counter(
@@ -312,8 +313,8 @@ const METRICS: &[Metric] = &[
     counter(engine::COMPACTION_FILES, "Files merged by compactions."),
     gauge(
         engine::COMPACTION_DEBT,
-        "Compaction backlog: the files beyond one for each day or wider time range, except tiny ones that wait for \
-         more.",
+        "Compaction backlog: the number of data files in excess of one for each day or wider time range. Tiny files do \
+         not count while compaction waits for more of them.",
     ),
     gauge(names::COMPACTIONS_RUNNING, "Compactions in progress."),
     gauge(
@@ -352,7 +353,8 @@ const METRICS: &[Metric] = &[
     ),
     gauge(
         names::FILES_ORPHANED,
-        "Data files that are not in the catalog. Proven copies stay for three days, and all others for good.",
+        "Data files that are not in the catalog. Duplicate files, whose points the node is known to have, are removed \
+         after three days. The node never removes the others.",
     ),
     counter(
         engine::FILES_QUARANTINED,
@@ -392,7 +394,8 @@ const METRICS: &[Metric] = &[
     ),
     gauge(
         mirror::FILES_WAITING,
-        "Files waiting to be uploaded to the S3 bucket. All files count until a start has listed the bucket.",
+        "Files waiting to be uploaded to the S3 bucket. After a start, all files count until the node has listed the \
+         S3 bucket.",
     ),
     gauge(
         mirror::BYTES_WAITING,
@@ -561,11 +564,13 @@ const METRICS: &[Metric] = &[
         names::NOTIFICATIONS,
         MetricKind::Counter,
         &["result"],
-        "Requests of tasks: `delivered` with a 2xx status, `rejected` with another, `failed` without one, or `stale` and not sent.",
+        "HTTP requests of tasks. The `result` label is `delivered` for a 2xx response, `rejected` for any other \
+         response, `failed` if there was no response, and `stale` if the run was too late to send the request.",
     ),
     counter(
         names::TASK_SKIPPED,
-        "Missed runs of Flux tasks that were older than `continuous_queries.catch_up_max`, or for an alert older than `notifications.max_delay`; at most 10,000 for each gap.",
+        "Missed runs of Flux tasks that were skipped because they were older than `continuous_queries.catch_up_max`. \
+         An alert also skips those older than `notifications.max_delay`. At most 10,000 consecutive runs are counted.",
     ),
     gauge(
         names::TASKS_FAILING,

@@ -239,8 +239,11 @@ fn judge_unknown(
     }
 }
 
-/// Sets aside the files whose columns do not fit their table. An intact record of the table decides first, or else the
-/// files that the old catalog lists. Among equals, the later file wins.
+/// Sets aside each file that has a column which conflicts with another column of its table.
+///
+/// If the old catalog is intact, its record of the table says which columns are right. Otherwise the files that the old
+/// catalog lists are preferred to orphans. Of two listed files or two orphans that conflict, the one with the higher
+/// version stays.
 fn set_aside_conflicts(verdicts: &mut [(&str, Verdict)], old: &OldCatalog) {
     let is_intact = old.state == CatalogState::Intact;
     let mut by_precedence: Vec<&mut Verdict> =

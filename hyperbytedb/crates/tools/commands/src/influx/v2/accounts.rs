@@ -51,8 +51,8 @@ const WRITE_BUCKET_FLAG: Flag = Flag::value(
 const USER_FILTER_FLAG: Flag = Flag::value("user", "NAME", "only those of this user").or(&["u"]);
 const USER_ID_FILTER_FLAG: Flag =
     Flag::value("user-id", "ID", "only those of the user with this id");
-const LOGIN_ID_FLAG: Flag = Flag::value("id", "ID", "the login, by its id");
-const LOGIN_NAME_FLAG: Flag = Flag::value("username", "NAME", "the login");
+const LOGIN_ID_FLAG: Flag = Flag::value("id", "ID", "the 1.x account, by its id");
+const LOGIN_NAME_FLAG: Flag = Flag::value("username", "NAME", "the 1.x account");
 const PASSWORD_FLAG: Flag = Flag::value(
     "password",
     "PASSWORD",
@@ -113,10 +113,10 @@ pub(super) const COMMANDS: &[Command] = &[
     },
     Command {
         words: &[V1, AUTH, CREATE],
-        help: "Create a login for clients of 1.x",
+        help: "Create a 1.x account, which is a name and a password for clients of 1.x",
         operands: None,
         flags: &[
-            Flag::value("username", "NAME", "the name of the login"),
+            Flag::value("username", "NAME", "the name of the 1.x account"),
             PASSWORD_FLAG,
             Flag::switch("no-password", "leave it without a password for now"),
             Flag::description(),
@@ -127,35 +127,35 @@ pub(super) const COMMANDS: &[Command] = &[
     },
     Command {
         words: &[V1, AUTH, LIST],
-        help: "List logins",
+        help: "List 1.x accounts",
         operands: None,
         flags: &[LOGIN_ID_FLAG, LOGIN_NAME_FLAG, USER_FILTER_FLAG, USER_ID_FILTER_FLAG],
         run: |call| LOGINS.list(call),
     },
     Command {
         words: &[V1, AUTH, DELETE],
-        help: "Delete a login",
+        help: "Delete a 1.x account",
         operands: None,
         flags: &[LOGIN_ID_FLAG, LOGIN_NAME_FLAG],
         run: |call| LOGINS.delete(call),
     },
     Command {
         words: &[V1, AUTH, &["set-active"]],
-        help: "Accept a login again",
+        help: "Accept a 1.x account again",
         operands: None,
         flags: &[LOGIN_ID_FLAG, LOGIN_NAME_FLAG],
         run: |call| LOGINS.set_status(call, Status::Active),
     },
     Command {
         words: &[V1, AUTH, &["set-inactive"]],
-        help: "Refuse a login until it is made active",
+        help: "Refuse a 1.x account until it is made active",
         operands: None,
         flags: &[LOGIN_ID_FLAG, LOGIN_NAME_FLAG],
         run: |call| LOGINS.set_status(call, Status::Inactive),
     },
     Command {
         words: &[V1, AUTH, &["set-password"]],
-        help: "Set the password of a login",
+        help: "Set the password of a 1.x account",
         operands: None,
         flags: &[LOGIN_ID_FLAG, LOGIN_NAME_FLAG, PASSWORD_FLAG],
         run: set_login_password,

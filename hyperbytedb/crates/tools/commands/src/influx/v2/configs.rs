@@ -24,7 +24,7 @@ const ENTRY_FLAGS: &[Flag] = &[
     Flag::value("config-name", "NAME", "the name of the config").or(&["n"]),
     Flag::value("host-url", "URL", "the address of its node").or(&["u"]),
     Flag::value("token", "TOKEN", "the token to store").or(&["t"]),
-    Flag::value("username-password", "USER[:PASSWORD]", "a login to store in place of a token; each command asks for a missing password").or(&["p"]),
+    Flag::value("username-password", "USER[:PASSWORD]", "a user and password to save in place of a token; each command asks for a missing password").or(&["p"]),
     Flag::value("org", "NAME", "the organization to store").or(&["o"]),
     Flag::switch("active", "make it the active config").or(&["a"]),
 ];

@@ -43,7 +43,7 @@ const FLAGS: &[Flag] = &[
     Flag::value("file", "FILE", "read this file; may be repeated. Add - to read standard input after the files").or(&["f"]),
     Flag::value("format", "lp|csv", "read the input as line protocol or as CSV, whatever it looks like"),
     Flag::value("header", "LINE", "put this line of CSV before the input; may be repeated"),
-    Flag::value("skipHeader", "NUMBER", "leave out the first lines of the last file, and with --header those of every other file that does not begin with #"),
+    Flag::value("skipHeader", "NUMBER", "skip this many lines at the start of the last file. With --header, also skip them in each earlier file that does not begin with #"),
     Flag::switch("skipRowOnError", "report lines that cannot be parsed, but write the others and succeed"),
     Flag::value("errors-file", "FILE", "replace this file with the lines that cannot be parsed, and the reasons"),
     Flag::value("encoding", "NAME", "the character encoding of files without a byte order mark (default: UTF-8)"),
