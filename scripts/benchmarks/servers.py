@@ -324,15 +324,30 @@ def versions():
 
 
 def node_version(program_variable=Node.program_variable):
-    """The program's version, with a note if it is not the build of `make dist PGO=1`."""
-    program = os.environ[program_variable]
-    directory = pathlib.Path(program).parent
-    version = output_of([program, "version"])
-    if (directory / "PGO").exists():
-        return version
-    if directory.parts[-2:] == ("target", "release"):
-        return f"{version} (`target/release` instead of `make dist`, built without PGO)"
-    return f"{version} (built without PGO)"
+    """The program's version, with its commit and its kind of build in parentheses. summary.py quotes those."""
+    program = pathlib.Path(os.environ[program_variable])
+    return f"{output_of([program, 'version'])} ({commit_of(program)}, {build_of(program)})"
+
+
+def commit_of(program: pathlib.Path) -> str:
+    """A program knows its commit only if its build had `HYPERBYTEDB_COMMIT=$(scripts/commit)`."""
+    done = subprocess.run([program, "version", "--json"], capture_output=True, text=True, check=False)
+    # An old baseline has no `--json`.
+    commit = json.loads(done.stdout).get("commit") if done.returncode == 0 else None
+    if not commit:
+        return "unknown commit"
+
+    changes = " with uncommitted changes" if commit.endswith("-dirty") else ""
+    return f"commit {commit[:8]}{changes}"
+
+
+def build_of(program: pathlib.Path) -> str:
+    # `make dist PGO=1` leaves this file beside the programs.
+    if (program.parent / "PGO").exists():
+        return "built by `make dist PGO=1`"
+    if program.parent.parts[-2:] == ("target", "release"):
+        return "built by `make build` without PGO"
+    return "built without PGO"
 
 
 def output_of(command):

@@ -9,9 +9,11 @@ import pathlib
 import re
 import sys
 
+from .page import read_block
 from .tables import parse_rows
 
 BEGIN, END = "<!-- figures: written by make bench -->", "<!-- figures: end -->"
+HEADLINE_PARTS = ("ingest", "small_writes", "compare", "realistic")
 
 
 class Tables:
@@ -34,9 +36,12 @@ class Tables:
         """Without the range of rounds behind it."""
         return float(self.cell(*place).split(" ")[0].replace(",", ""))
 
-    def cores(self):
-        """Of the machine."""
-        return re.search(r"\b(\d+) cores \(", self.text).group(1)
+    def run(self, part: str) -> str:
+        """The date, the versions and the machine of the run that measured a part."""
+        for parts, description in read_block(self.text, "runs"):
+            if f"`{part}`" in parts.split(", "):
+                return description
+        raise SystemExit(f"docs/benchmarks.md: the table of runs lacks the part {part}")
 
 
 def millions(number):
@@ -59,10 +64,10 @@ def headlines(t):
     single = t.number("small_writes", "Single-line writes", 3)
     mean = t.number("compare", "Geometric mean", 3)
     ours, theirs = (t.number("realistic", "Bytes per realistic value", column) for column in (1, 2))
-    version = re.search(r", InfluxDB v(\d+\.\d+\.\d+)", t.text).group(1)
+    # Parts that were measured separately can differ in their build and their machine.
+    comparisons = dict.fromkeys(comparison(t.run(part)) for part in HEADLINE_PARTS)
     return [
-        f"Compared with InfluxDB {version} on the same machine with {t.cores()} cores, in a build with `PGO=1` as for releases",
-        "([benchmarks](docs/benchmarks.md)):",
+        f"[The benchmarks](docs/benchmarks.md) compare {', and '.join(comparisons)}:",
         "",
         f"- **Writes** in batches of 5,000 lines: {millions(t.number('ingest', 'Batched writes'))} rows of 10 fields per second, {times(ingest)} as fast.",
         f"  Writes of single lines are {times(single)} as fast.",
@@ -73,19 +78,31 @@ def headlines(t):
     ]
 
 
+def comparison(run: str) -> str:
+    """Says which build a run has compared with which InfluxDB, and on what machine."""
+    match = re.search(r"hyperbytedb \S+ \(([^)]+)\), InfluxDB v(\d+\.\d+\.\d+).* (\d+) cores \(", run)
+    if not match:
+        raise SystemExit(f"docs/benchmarks.md: the run {run!r} lacks its build, InfluxDB's version or the cores")
+
+    build, version, cores = match.groups()
+    return f"HyperbyteDB ({build}) with\nInfluxDB {version} on the same machine with {cores} cores"
+
+
 def current_influxdb(text: str) -> list[str]:
     """The README's sentence about the TSBS run against InfluxDB's development branch."""
     section = text.partition("## Against current versions")[2].partition("\n## ")[0]
     date = re.search(r"`master-1\.x` at\s+\w+ \(([\d-]+)\)", section)
+    commit = re.search(r"recorded\s+in\s+commit\s+(\w+)", section)
     rows = [line.split("|") for line in section.splitlines() if line.startswith("| ")][1:]
     ratios = {row[1].strip(): float(row[2]) for row in rows}
     load = ratios.get("load, plain bodies")
     queries = [ratio for name, ratio in ratios.items() if not name.startswith("load")]
-    if not (date and load and queries):
-        raise SystemExit("docs/benchmarks.md: 'Against current versions' lacks InfluxDB's date, the load or the queries")
+    if not (date and commit and load and queries):
+        raise SystemExit("docs/benchmarks.md: 'Against current versions' lacks InfluxDB's date, our commit, the load or the queries")
     return [
-        f"Against InfluxDB's `master-1.x` branch of {date.group(1)}, [TSBS](docs/benchmarks.md#against-current-versions) measures",
+        f"Against InfluxDB's `master-1.x` branch of {date.group(1)}, [TSBS](docs/benchmarks.md#against-current-versions) measured",
         f"uncompressed writes {load:.1f} times as fast, and queries {min(queries):.1f} to {max(queries):.0f} times as fast.",
+        f"That run was recorded in commit {commit.group(1)}.",
     ]
 
 
@@ -97,7 +114,7 @@ def sizing(t):
     # What a request costs beside its one line, in lines.
     request = t.number("small_writes", "Server CPU") / t.number("ingest", "Server CPU")
     return [
-        "**Example:** 1,000 hosts with 10 fields every 10 seconds write",
+        "For example, 1,000 hosts with 10 fields every 10 seconds write",
         f"{millions(day)} values a day. Plan for {rounded(day * realistic / 1e6)} MB of disk a day, or {rounded(day * integers / 1e6)} MB for integers at regular intervals.",
         f"Send batches: a request costs as much CPU time as about {request:.0f} lines.",
     ]

@@ -29,3 +29,8 @@ fn benchmark_page_takes_selected_figures_from_report() {
 fn benchmarks_measure_the_memory_of_a_command_alone() {
     run_python_tests("tests/manual/benchmark_command.py");
 }
+
+#[test]
+fn benchmark_figures_name_the_build_and_commit_that_were_measured() {
+    run_python_tests("tests/manual/benchmark_builds.py");
+}
