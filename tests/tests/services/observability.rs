@@ -109,7 +109,9 @@ fn every_alert_has_test_and_runbook_section() {
         assert!(rules.contains(&format!("runbook.md#{}", alert.to_lowercase())));
     }
     assert!(check_alert("NoSuchAlert", &tests, &runbook).is_err());
-    for section in runbook.lines().filter_map(|line| line.strip_prefix("## ")) {
+    // A heading of several words cannot be mistaken for an alert.
+    let sections = runbook.lines().filter_map(|line| line.strip_prefix("## "));
+    for section in sections.filter(|section| !section.contains(' ')) {
         assert!(alerts.contains(&section), "{section} is not an alert");
     }
 }
