@@ -68,7 +68,10 @@ fn migration_guide_works_in_namespace() {
 }
 
 fn run_and_check(commands: &[&str]) -> String {
-    let script = [SETUP_SCRIPT, &commands.join("\n"), CHECK_SCRIPT].join("\n");
+    let verification = steps("sh verification").concat();
+    assert!(verification.contains("migrate verify"), "{verification}");
+    let commands = commands.join("\n");
+    let script = [SETUP_SCRIPT, &commands, &verification, CHECK_SCRIPT].join("\n");
     let output = IsolatedShell::create().run_with_node(&script);
     assert!(output.contains("equal"), "{output}");
     assert!(output.contains(",101\n"), "{output}");
