@@ -26,7 +26,7 @@ const OPEN_NODE_NOTE: &str = "note: InfluxDB 2.x required credentials, but authe
 #[derive(Debug, Clone, Args)]
 pub struct FinishCommand {
     /// Source: the stopped InfluxDB's data directory, or its last backup (default: the source and the options of the
-    /// run in the state file)
+    /// last `migrate run`, which are read from the file of --state)
     #[arg(long)]
     from: Option<String>,
     #[command(flatten)]
@@ -43,9 +43,20 @@ pub struct FinishCommand {
     /// Number of shards to read in parallel (default: the number of CPUs)
     #[arg(long)]
     workers: Option<usize>,
-    /// Finish even if InfluxDB is running, it has forwarded points that the source lacks, or results of continuous
-    /// queries may be missing. Also finish if the comparison or a continuous query fails; the exit status shows that.
-    /// It replaces the copy of a database that InfluxDB has dropped and created again
+    /// Finish although a check has failed. This can delete points from the node.
+    ///
+    /// The command then finishes even if InfluxDB is still running, if the source lacks points that InfluxDB has
+    /// forwarded, or if a partly migrated database is not selected. It also finishes if you have dropped all selected
+    /// databases on the node, or if points that a continuous query needs have expired.
+    ///
+    /// If values differ, the source cannot be read, or a continuous query or task cannot be started, the migration ends
+    /// too, but with exit status 3 or 5.
+    ///
+    /// If InfluxDB has dropped a database and created it again, the node loses the points that were migrated from the
+    /// dropped database.
+    ///
+    /// A source from another server is still refused, and so is one that would undo a newer run. Only
+    /// `migrate run --force` accepts those.
     #[arg(long)]
     force: bool,
     /// No client has used the node, so the source is right whatever earlier attempts did, and however long they took

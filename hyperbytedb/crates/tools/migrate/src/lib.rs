@@ -70,9 +70,11 @@ enum MigrateSubcommand {
     Plan(plan::PlanCommand),
     /// Copy the schema, the users and all points, and verify them.
     ///
-    /// Safe to repeat: each run applies the changes made in InfluxDB, including deletes, and never reverts changes that
-    /// clients made on this node. A database that InfluxDB has dropped is removed only if --db names it. Exit status: 3
-    /// if something could not be read or created, 5 if values are missing.
+    /// You can repeat a run. Each run applies the changes that were made in InfluxDB, including deletes, and never
+    /// reverts changes that clients made on the node. If InfluxDB has dropped a whole database, the node keeps it,
+    /// unless --db names that database.
+    ///
+    /// The exit status is 3 if something could not be read or created, and 5 if values are missing or different.
     Run(run::RunCommand),
     /// Compare every value in InfluxDB with this node, without writing anything.
     ///
@@ -82,10 +84,14 @@ enum MigrateSubcommand {
     Status(state::StatusCommand),
     /// Copy and verify everything from a stopped InfluxDB, start its continuous queries or tasks, and end the migration.
     ///
-    /// Needs no earlier step. If there were any, the databases that they selected in full are included whatever --db,
-    /// --rp, --start and --end select. The exit status is that of `run`.
+    /// This command alone is a complete migration. After `migrate run`, it copies only the shards that have changed. If
+    /// an earlier `migrate run` or `shadow subscribe` selected a whole database, this command includes all of that
+    /// database too, even if --db, --rp, --start or --end select less.
+    ///
+    /// If a check fails, the migration stays open, and you can repeat the command. The exit status is 3 if something
+    /// could not be read or created, and 5 if values are missing or different.
     Finish(finish::FinishCommand),
-    /// Cancel the migration. Copied data is kept, and continuous queries and tasks are not created
+    /// End the migration without creating continuous queries or tasks. The migrated databases stay on the node
     Cancel(finish::CancelCommand),
 }
 
@@ -129,7 +135,7 @@ enum SchemaPart {
     /// Continuous queries
     Cqs,
     Subscriptions,
-    /// Tasks of InfluxDB 2.x
+    /// Tasks and secrets of InfluxDB 2.x
     Tasks,
 }
 

@@ -46,9 +46,15 @@ struct RunOptions {
 pub struct RunCommand {
     #[command(flatten)]
     options: RunOptions,
-    /// Run even if the source appears to be older than in the last run, appears to be a different server, or the
-    /// migration is already finished. The source is treated as InfluxDB's current state, and also replaces the copy of
-    /// a database that InfluxDB has dropped and created again
+    /// Treat the source as InfluxDB's current state. This can delete points from the node.
+    ///
+    /// The run then accepts a source that is older than that of an earlier run, or that seems to come from another
+    /// server. It also copies a database whose migration is finished, which can bring back points that clients have
+    /// deleted since.
+    ///
+    /// The run deletes the points that this migration has brought to the node and that the source lacks. Those include
+    /// the writes that InfluxDB forwarded after the source was made, and all earlier points of a database that InfluxDB
+    /// has dropped and created again. Points that clients wrote to the node stay.
     #[arg(long)]
     force: bool,
     /// Do not advise `migrate finish`, because the calling command ends the migration

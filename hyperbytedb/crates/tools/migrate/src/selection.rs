@@ -18,9 +18,11 @@ const INTERNAL_DATABASE: &str = "_internal";
 
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct MigrationSelection {
-    /// Database to migrate; may be repeated. `OLD:NEW` renames it (default: all except `_internal`). For InfluxDB 2.x,
-    /// `ID:NEW` renames one bucket without leaving out the others. Naming a database that InfluxDB has dropped removes
-    /// its copy
+    /// Database to migrate; may be repeated (default: all except `_internal`). Naming a database that InfluxDB has
+    /// dropped removes it from the node too.
+    ///
+    /// `OLD:NEW` gives the database another name on the node. For InfluxDB 2.x, `ID:NEW` renames the bucket with that
+    /// id, and all other buckets are still migrated.
     #[arg(long = "db", visible_alias = "database", value_name = "NAME[:NEW]")]
     databases: Vec<String>,
     /// Migrate only this retention policy

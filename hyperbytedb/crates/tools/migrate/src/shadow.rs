@@ -44,7 +44,9 @@ enum ShadowSubcommand {
     Subscribe(SubscribeCommand),
     /// Remove the subscriptions from InfluxDB
     Unsubscribe(MigrationArgs),
-    /// Show forwarded points and dropped writes since InfluxDB started. Exits with 3 if no point has arrived
+    /// Count the points that InfluxDB has forwarded since its start, and the writes that it has failed to forward.
+    ///
+    /// The exit status is 3 if a retention policy has no subscription, or if no point has been forwarded.
     Status(MigrationArgs),
 }
 
@@ -55,8 +57,13 @@ struct SubscribeCommand {
     /// URL at which InfluxDB reaches the node (default: --to)
     #[arg(long, value_parser = parse_database_url)]
     destination: Option<Url>,
-    /// Continue even if the migration is already finished or appears to be from a different server, or if InfluxDB has
-    /// created a copied database again, whose copy the next run then replaces
+    /// Subscribe although a check has failed. This can delete points from the node.
+    ///
+    /// The command then continues even if the migration of a database is finished, if the open migration seems to come
+    /// from another server, or if InfluxDB has dropped a migrated database and created it again.
+    ///
+    /// In the last two cases, the node loses what it had migrated and this InfluxDB lacks: retention policies at once,
+    /// and other points with the next `migrate run` or `migrate finish`. Points that clients wrote to the node stay.
     #[arg(long)]
     force: bool,
 }

@@ -57,11 +57,14 @@ pub struct ReadOptions {
     /// InfluxDB's configuration file, to find its directories
     #[arg(long)]
     from_config: Option<PathBuf>,
-    /// Directory for unpacking backup shards, one per worker at a time (default: the system's temporary directory)
+    /// Directory in which the shards of a backup are unpacked. It needs room for one shard per worker (default: the
+    /// system's temporary directory)
     #[arg(long)]
     scratch: Option<PathBuf>,
-    /// Treat shards without files as empty instead of lost. InfluxDB also lists shards that it never wrote to, and the
-    /// two cases cannot always be distinguished
+    /// Treat a shard without files as empty, instead of reporting it as lost.
+    ///
+    /// InfluxDB also lists shards that it never wrote to, and those cannot always be told from shards whose files are
+    /// lost. If an earlier run has copied points from such a shard, a run with this option deletes them from the node.
     #[arg(long)]
     missing_shards_are_empty: bool,
     /// Choose among several backups as `influxd restore` does, and take only the selected buckets of InfluxDB 2.x, without
