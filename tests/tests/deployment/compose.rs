@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use process_tests::compose::docker::DockerRunner;
 use process_tests::compose::processes::ProcessRunner;
 use process_tests::compose::{ADMIN_PASSWORD, ServiceRunner, image, resolve_services};
-use process_tests::manual::page_blocks;
+use process_tests::manual::{assert_output_matches, page_blocks};
 use process_tests::{tools, wait};
 use serde_json::Value;
 
@@ -258,6 +258,32 @@ fn check_single_node(containers: &DockerRunner, image: &str, check: impl FnOnce(
         containers.shell("docker rm --force --volumes hyperbytedb; docker volume rm hyperbytedb");
 }
 
+/// Backs up the node of [`check_single_node`] as the manual does, drops its database, and restores the node.
+fn check_backup_and_restore(shell: sql::Shell) {
+    let blocks = page_blocks("docs/containers.md");
+    let tagged_text = |words: &str| -> String {
+        let tagged = blocks.iter().filter(|block| block.is_tagged(words));
+        tagged.map(|block| block.text.as_str()).collect()
+    };
+    // The manual keeps the backups in the home directory.
+    let home = tempfile::tempdir().unwrap();
+
+    let output = shell(&format!(
+        "HOME={}
+         echo 'kept v=12345.5' | docker exec --interactive hyperbytedb hyperbytedb write --db demo
+         {}
+         docker exec hyperbytedb hyperbytedb query 'DROP DATABASE demo'
+         {}",
+        home.path().display(),
+        tagged_text("sh docker backup"),
+        tagged_text("sh docker restore"),
+    ));
+
+    assert_output_matches(&output, &tagged_text("text output"));
+    let points = shell("docker exec hyperbytedb hyperbytedb query --db demo 'SELECT v FROM kept'");
+    assert!(points.contains("12345.5"), "{points}");
+}
+
 /// The slim image has another base than the full one, so the Dockerfile states their settings twice. Only the entry
 /// point differs, since that of the full image needs a shell.
 fn check_slim_settings(containers: &DockerRunner) {
@@ -316,6 +342,7 @@ fn services_running_as_containers_survive_restarts_as_root() {
             shell(&format!("docker exec hyperbytedb sh -ec '{quoted}'"))
         };
         sql::check_confined_engine(shell, &in_container, 1);
+        check_backup_and_restore(shell);
     });
     check_single_node(&containers, "hyperbytedb-slim", check_slim_node);
     drop_in::check_in_place_of_influxdb(&containers);
