@@ -55,8 +55,8 @@ pub struct FinishCommand {
     /// If InfluxDB has dropped a database and created it again, the node loses the points that were migrated from the
     /// dropped database.
     ///
-    /// A source from another server is still refused, and so is one that would undo a newer run. Only
-    /// `migrate run --force` accepts those.
+    /// The command still refuses a source from another server, a source that would undo a newer run, and a database
+    /// whose migration is already finished. For those, use `migrate run --force` first.
     #[arg(long)]
     force: bool,
     /// No client has used the node, so the source is right whatever earlier attempts did, and however long they took
