@@ -295,25 +295,80 @@ fn check_cluster_setup(root: &Path) {
     let backup = "install -d -o hyperbytedb /var/backups/hyperbytedb; \
                   sudo -u hyperbytedb hyperbytedb backup --to /var/backups/hyperbytedb";
     let _output = machines.run(1, backup);
-    machines.run_blocks(&page_blocks("docs/membership.md"));
+
+    let membership = page_blocks("docs/membership.md");
+    let return_index = membership
+        .iter()
+        .position(|block| block.is_tagged("toml on db4"))
+        .unwrap();
+    machines.run_blocks(&membership[..return_index]);
+    let bring_back = recipes(&membership[return_index..]).next().unwrap();
+    check_recipe_keeps_old_data(&machines, bring_back, &[4], 1);
+    // The remaining blocks are for three nodes.
+    let _removed = machines.run(1, "hyperbytedb cluster remove-node 4");
+    let _stopped = machines.run(4, "systemctl stop hyperbytedb hyperbytedb-replicator");
     machines.run_blocks(&blocks[proxy_index..]);
 
     let blocks = page_blocks("docs/cluster-damage.md");
-    let rebuild_index = blocks
-        .iter()
-        .position(|block| block.text.contains("--force-new-cluster"))
-        .unwrap();
-    machines.run_blocks(&blocks[..rebuild_index]);
-    // A rebuild is refused beside a healthy majority.
+    let mut recipes = recipes(&blocks);
+    // A disk of its own can be neither renamed nor removed.
+    let mount = "cd /var/lib; mkdir hyperbytedb/lost+found; mount --bind hyperbytedb hyperbytedb";
+    for machine in [1, 2] {
+        let _mounted = machines.run(machine, mount);
+    }
+    check_recipe_keeps_old_data(&machines, recipes.next().unwrap(), &[1, 2, 3], 2);
+    // A new cluster is refused beside a healthy majority.
     for machine in [2, 3] {
         let _stopped = machines.run(machine, "systemctl stop hyperbytedb-replicator");
     }
-    machines.run_blocks(&blocks[rebuild_index..]);
+    check_recipe_keeps_old_data(&machines, recipes.next().unwrap(), &[2, 3], 1);
     // The last blocks formed a new cluster from the data of one node.
     let change = "until hyperbytedb query 'CREATE DATABASE anew'; do sleep 0.1; done; \
                   hyperbytedb cluster status --wait-equal 60";
     let output = machines.run(1, change);
     assert!(output.contains("10.0.0.3:8086: equal"), "{output}");
+}
+
+/// Splits a page's blocks after each step that deletes old data.
+fn recipes(blocks: &[CodeBlock]) -> impl Iterator<Item = &[CodeBlock]> {
+    blocks.split_inclusive(|block| block.is_tagged("sh on") && block.text.contains("-exec rm"))
+}
+
+/// Follows a recipe `attempts` times without its last step, and then takes that step. Until then, the `emptied` machines
+/// must keep what each attempt has found on them, in a folder of its own.
+fn check_recipe_keeps_old_data(
+    machines: &MachineGroup,
+    recipe: &[CodeBlock],
+    emptied: &[usize],
+    attempts: usize,
+) {
+    let run = |machine, commands: &str| {
+        machines.run(machine, &format!("cd /var/lib/hyperbytedb; {commands}"))
+    };
+    let (deletion, steps) = recipe.split_last().unwrap();
+    let mut catalogs = Vec::new();
+    for _ in 0..attempts {
+        for &machine in emptied {
+            // RocksDB gives each new catalog a random id.
+            catalogs.push((machine, run(machine, "cat meta/IDENTITY")));
+        }
+        machines.run_blocks(steps);
+    }
+
+    for (machine, id) in catalogs {
+        let list_old_data = format!(
+            "id_file=$(grep -l {} old-data-*/meta/IDENTITY); cd ${{id_file%%/*}}; ls -R files wal replicator",
+            id.trim()
+        );
+        let listing = run(machine, &list_old_data);
+        assert!(listing.contains(".parquet"), "db{machine}: {listing}");
+    }
+
+    machines.run_blocks([deletion]);
+    for &machine in emptied {
+        let listing = run(machine, "ls -d files wal meta replicator *");
+        assert!(!listing.contains("old-data"), "db{machine}: {listing}");
+    }
 }
 
 /// Follows the manual's pages about services on machines booted by systemd.
