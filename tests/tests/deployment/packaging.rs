@@ -269,7 +269,8 @@ fn check_first_pages(root: &Path) {
     assert!(output.contains("all checksums match"), "{output}");
 }
 
-/// `docs/clustering.md`, including the load balancer in front of the nodes, `docs/membership.md` and `docs/cluster-damage.md`.
+/// `docs/clustering.md`, including the load balancer in front of the nodes, `docs/membership.md` and
+/// `docs/cluster-damage.md`.
 fn check_cluster_setup(root: &Path) {
     let machines = MachineGroup::boot(root, 4);
     let blocks = page_blocks("docs/clustering.md");
@@ -323,7 +324,7 @@ fn check_cluster_setup(root: &Path) {
     }
     check_recipe_keeps_old_data(&machines, recipes.next().unwrap(), &[2, 3], 1);
     // The last blocks formed a new cluster from the data of one node.
-    let change = "until hyperbytedb query 'CREATE DATABASE anew'; do sleep 0.1; done; \
+    let change = "hyperbytedb query 'CREATE DATABASE anew'; \
                   hyperbytedb cluster status --wait-equal 60";
     let output = machines.run(1, change);
     assert!(output.contains("10.0.0.3:8086: equal"), "{output}");
