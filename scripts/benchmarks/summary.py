@@ -69,10 +69,10 @@ def headlines(t):
     return [
         f"[The benchmarks](docs/benchmarks.md) compare {', and '.join(comparisons)}:",
         "",
-        f"- **Writes** in batches of 5,000 lines: {millions(t.number('ingest', 'Batched writes'))} rows of 10 fields per second, {times(ingest)} as fast.",
+        f"- Writes in batches of 5,000 lines: {millions(t.number('ingest', 'Batched writes'))} rows of 10 fields per second, {times(ingest)} as fast.",
         f"  Writes of single lines are {times(single)} as fast.",
-        f"- **Dashboard queries**: {times(mean)} as fast on average.",
-        f"- **Disk**: {ours:.1f} bytes per value of realistic data instead of {theirs:.1f}.",
+        f"- Dashboard queries: {times(mean)} as fast on average.",
+        f"- Disk: {ours:.1f} bytes per value of realistic data instead of {theirs:.1f}.",
         "",
         *current_influxdb(t.text),
     ]

@@ -252,7 +252,14 @@ fn check_first_pages(root: &Path) {
         start: "systemctl reset-failed; systemctl start hyperbytedb",
         stop: "systemctl stop hyperbytedb",
     };
-    let pages = ["concepts", "clients", "security", "backup", "operating"];
+    let pages = [
+        "concepts",
+        "clients",
+        "security",
+        "backup",
+        "operating",
+        "moving",
+    ];
     packages.follow(&pages, |steps| machine.run(1, steps));
 
     let blocks = page_blocks("docs/backup.md");
