@@ -175,12 +175,12 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     Route {
         description: "`GET` returns the organization, and `PATCH` succeeds if it changes nothing. \
         On `ID/members` and `ID/owners`, `GET` lists the users with that \
-        [role](tokens.md#users-and-logins), and `POST` gives it to the user `id`. `DELETE` on `ID/members/USER` or \
+        [role](tokens.md#users-and-1x-accounts), and `POST` gives it to the user `id`. `DELETE` on `ID/members/USER` or \
         `ID/owners/USER` takes it away. `ID/secrets` has the [secrets](notifications.md#secrets).",
         ..Route::management("/api/v2/orgs/{id}", "GET, POST, PATCH, DELETE, OPTIONS")
     },
     Route {
-        description: "`GET` lists the [users](tokens.md#users-and-logins); `name` and `id` select one. `POST` creates \
+        description: "`GET` lists the [users](tokens.md#users-and-1x-accounts); `name` and `id` select one. `POST` creates \
         the user `name`, without a password and without rights.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/users""#,
         ..Route::management("/api/v2/users", "GET, POST, OPTIONS")
@@ -198,7 +198,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::management("/api/v2/resources", "GET, OPTIONS")
     },
     Route {
-        description: "`GET` lists the [1.x accounts](tokens.md#users-and-logins), which are names and passwords for \
+        description: "`GET` lists the [1.x accounts](tokens.md#users-and-1x-accounts), which are names and passwords for \
         clients of 1.x; `token` selects one by its name. `POST` creates one like a token, with its name in `token`.",
         ..Route::management("/private/legacy/authorizations", "GET, POST, OPTIONS")
     },
@@ -216,7 +216,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Gives the calling user the new `password`. The header `Authorization: Basic` must have the user's name \
-        and current password. Tokens and [1.x accounts](tokens.md#users-and-logins) are refused.",
+        and current password. Tokens and [1.x accounts](tokens.md#users-and-1x-accounts) are refused.",
         ..Route::management("/api/v2/me/password", "PUT, OPTIONS")
     },
     Route {
