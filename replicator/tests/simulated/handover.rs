@@ -33,6 +33,8 @@ pub enum HandoverKind {
     Cancelled,
     /// Entries that no handover holds, like those of a change of members, defeat the first candidate.
     Defeated,
+    /// It begins before the changes, so that a voter which has just become silent still has the last entry.
+    Early,
 }
 
 #[derive(Default)]
@@ -65,8 +67,10 @@ impl SimulatedMachine {
                 })
             })
             .collect();
-        let longest_delay_ms = (CHANGE_INTERVAL * CHANGES_PER_HANDOVER).as_millis() as u64;
-        sleep(Duration::from_millis(self.rng.below(longest_delay_ms))).await;
+        if kind != HandoverKind::Early {
+            let longest_delay_ms = (CHANGE_INTERVAL * CHANGES_PER_HANDOVER).as_millis() as u64;
+            sleep(Duration::from_millis(self.rng.below(longest_delay_ms))).await;
+        }
 
         match kind {
             HandoverKind::Quick => {
@@ -80,6 +84,12 @@ impl SimulatedMachine {
                 tokio::select! {
                     () = hand_over(node) => assert!(!node.raft.view.borrow().is_leader),
                     _ = async { drop(leads_again.await) } => panic!("the old leader has won"),
+                }
+            }
+            HandoverKind::Early => {
+                tokio::select! {
+                    () = hand_over(node) => assert!(!node.raft.view.borrow().is_leader),
+                    () = wait_past_new_leader(node) => panic!("the handover has outlasted the election"),
                 }
             }
             HandoverKind::Cancelled => drop(timeout(CHANGE_INTERVAL / 2, hand_over(node)).await),
@@ -96,6 +106,14 @@ impl SimulatedMachine {
             .last_leader
             .store(self.model.node_id.into(), Ordering::Relaxed);
     }
+}
+
+/// Returns a moment after another node has become the leader.
+async fn wait_past_new_leader(node: &Node) {
+    let mut views = node.raft.view.subscribe();
+    let new_leader = views.wait_for(|view| !view.is_leader && view.leader != 0);
+    drop(new_leader.await);
+    sleep(Duration::from_millis(10)).await;
 }
 
 /// The leader asks its candidate at the moment at which that has the last entry.
@@ -145,7 +163,12 @@ pub fn run(seed: u64) -> String {
         let handovers = &cluster.history.handovers;
         let node_id = handovers.last_leader.load(Ordering::Relaxed);
         cluster.inject(&ClusterFault::Isolate(node_id as usize - 1));
-        run_round(&mut cluster, plain, Some(node_id as u32));
+        let kind = if (seed / 4).is_multiple_of(2) {
+            plain
+        } else {
+            HandoverKind::Early
+        };
+        run_round(&mut cluster, kind, Some(node_id as u32));
     }
 
     cluster.converge();

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use openraft::RaftMetrics;
 use proto::v1::{CampaignRequest, Member, NodeState};
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use crate::heartbeat::caught_up;
 use crate::heartbeat::introduction::local_introduction;
@@ -61,6 +61,18 @@ pub async fn hand_over(node: &Node) {
     let Some(raft) = node.raft.handle.borrow().clone() else {
         return;
     };
+
+    // A node can win while this one still waits for a silent candidate. Asking the next candidate would depose the winner.
+    let mut views = node.raft.view.subscribe();
+    tokio::select! {
+        biased;
+        () = async { drop(views.wait_for(has_other_leader).await) } => {}
+        () = make_attempts(node, &raft) => tracing::warn!("no other node has taken over leadership yet"),
+    }
+}
+
+/// Asks other voters to stand for election, and returns once the last attempt has had its time.
+async fn make_attempts(node: &Node, raft: &Raft) {
     let election_timeout = Duration::from_millis(node.config.cluster.raft_election_timeout_ms);
     let attempt_duration = election_timeout.saturating_mul(TIMEOUTS_PER_ATTEMPT);
 
@@ -70,34 +82,25 @@ pub async fn hand_over(node: &Node) {
     let _running = node.raft.handover.lock().await;
     let waited_attempts = queued_at.elapsed().div_duration_f64(attempt_duration) as usize;
 
-    let mut views = node.raft.view.subscribe();
     let mut requests = 0;
     let mut heirs = None;
     for _ in waited_attempts.min(HANDOVER_ATTEMPTS - 1)..HANDOVER_ATTEMPTS {
-        let view = node.raft.view.borrow().clone();
-        if has_other_leader(&view) {
-            return;
-        }
-
-        let guard = HandoverGuard::new(&raft);
+        let is_leader = node.raft.view.borrow().is_leader;
+        let guard = HandoverGuard::new(raft);
         let mut deadline = Instant::now() + attempt_duration;
-        if view.is_leader {
-            heirs = request_election(node, &raft, requests).await;
+        if is_leader {
+            heirs = request_election(node, raft, requests).await;
             requests += 1;
             if heirs.is_some() {
                 deadline = Instant::now() + attempt_duration;
             }
-        } else if !ask_again(node, &raft, heirs.take()).await {
+        } else if !ask_again(node, raft, heirs.take()).await {
             // The failed attempt has left no leader, and this node may be the only one that can win.
             drop(guard);
         }
 
-        let new_leader = views.wait_for(has_other_leader);
-        if timeout_at(deadline, new_leader).await.is_ok() {
-            return;
-        }
+        sleep_until(deadline).await;
     }
-    tracing::warn!("no other node has taken over leadership yet");
 }
 
 fn has_other_leader(view: &RaftView) -> bool {
@@ -120,10 +123,12 @@ async fn request_election(node: &Node, raft: &Raft, earlier_requests: usize) -> 
         tracing::warn!("cannot transfer leadership, because no peer has received all changes");
         return None;
     };
-    let heirs = heirs?;
-    if timeout_at(deadline, ask_one(node, &heirs.members)).await != Ok(true) {
-        return None;
-    }
+    let mut heirs = heirs?;
+    let agreed = timeout_at(deadline, ask_one(node, &heirs.members))
+        .await
+        .ok()??;
+    // A second request must not wait again for those that have failed.
+    heirs.members.drain(..agreed);
 
     // An entry that is appended before the candidate's request for a vote arrives would still defeat it.
     let mut views = node.raft.view.subscribe();
@@ -137,7 +142,7 @@ async fn ask_again(node: &Node, raft: &Raft, heirs: Option<Heirs>) -> bool {
     let last_log_index = raft.metrics().borrow().last_log_index;
     match heirs {
         Some(heirs) if heirs.last_log_index == last_log_index => {
-            ask_one(node, &heirs.members).await
+            ask_one(node, &heirs.members).await.is_some()
         }
         _ => false,
     }
@@ -219,9 +224,9 @@ fn has_last_entry(metrics: &Metrics, member: &Member) -> bool {
         .is_some_and(|log_id| Some(log_id.index) >= metrics.last_log_index)
 }
 
-/// Asks the candidates in turn to stand for election. Returns false if none agrees.
-async fn ask_one(node: &Node, candidates: &[Member]) -> bool {
-    for candidate in candidates {
+/// Asks the candidates in turn to stand for election. Returns the index of the first that agrees.
+async fn ask_one(node: &Node, candidates: &[Member]) -> Option<usize> {
+    for (index, candidate) in candidates.iter().enumerate() {
         let address = &candidate.cluster_addr;
         let Some(mut client) = node.directory.client(address) else {
             continue;
@@ -234,11 +239,11 @@ async fn ask_one(node: &Node, candidates: &[Member]) -> bool {
         };
         let request = node.directory.request(request, CAMPAIGN_TIMEOUT);
         match client.campaign(request).await {
-            Ok(_) => return true,
+            Ok(_) => return Some(index),
             Err(error) => {
                 tracing::warn!(address, %error, "cannot transfer leadership to this peer");
             }
         }
     }
-    false
+    None
 }
