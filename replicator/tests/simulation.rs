@@ -230,6 +230,18 @@ fn changes_that_meet_a_handover_succeed_in_clusters_of_two_to_five() {
     run_seeds("single_handover_run", seeds);
 }
 
+/// In this run, a node wins the election while the old leader is asking a silent voter.
+#[test]
+fn handover_that_waits_for_a_silent_candidate_ends_when_another_node_leads() {
+    run_seeds("single_handover_run", 14..15);
+}
+
+/// In this run, the winner of a slow handover lacks entries, and hands over too.
+#[test]
+fn changes_that_waited_for_one_handover_are_committed_before_the_next() {
+    run_seeds("single_handover_run", 63..64);
+}
+
 fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {
     let next_seed = AtomicU64::new(first);
     let worker = || {

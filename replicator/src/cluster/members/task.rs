@@ -32,6 +32,9 @@ const CLUSTER_ID_RETRY_DELAY: Duration = Duration::from_millis(200);
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The minimum interval between two handovers. It is needed because the next leader may be no better.
 const MIN_HANDOVER_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a new leader that lacks entries leads before it hands over. The changes that have waited for its election need
+/// this time, because they could run out of their ten seconds during a second election.
+const MIN_TIME_AS_LEADER: Duration = Duration::from_secs(2);
 /// How long the leader waits for every running founder to send a heartbeat, before it removes the absent ones.
 const FOUNDER_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
@@ -68,7 +71,9 @@ pub async fn run(node: Arc<Node>) {
         let elected_at = *leader_since.get_or_insert_with(Instant::now);
         let may_hand_over =
             last_handover_at.is_none_or(|time| time.elapsed() >= MIN_HANDOVER_INTERVAL);
-        if may_hand_over && let Some(reason) = handover_reason(&node, last_response_at.elapsed()) {
+        if may_hand_over
+            && let Some(reason) = handover_reason(&node, last_response_at.elapsed(), elected_at)
+        {
             tracing::warn!("handing leadership to another node: {reason}");
             last_handover_at = Some(Instant::now());
             hand_over(&node).await;
@@ -103,7 +108,11 @@ pub async fn run(node: Arc<Node>) {
 }
 
 /// The reason why another node should lead, if there is one.
-fn handover_reason(node: &Node, database_downtime: Duration) -> Option<String> {
+fn handover_reason(
+    node: &Node,
+    database_downtime: Duration,
+    elected_at: Instant,
+) -> Option<String> {
     if node.is_draining.load(Ordering::Relaxed) {
         // Keep handing over while draining, because the node chosen last time may not have been elected.
         return Some("this node is being drained".to_string());
@@ -121,6 +130,10 @@ fn handover_reason(node: &Node, database_downtime: Duration) -> Option<String> {
     if database_downtime >= DATABASE_TIMEOUT {
         return Some("the database of this node does not respond".to_string());
     }
+    if elected_at.elapsed() < MIN_TIME_AS_LEADER {
+        return None;
+    }
+
     let has_database = node.database_status.state.borrow().is_some();
     let has_better_peer = caught_up::has_better_peer(
         &local_introduction(node),
