@@ -201,7 +201,7 @@ fn operator_neither_loses_nor_revives_points() {
 /// In this run, the better node cannot take over until the leader has recorded its new address.
 #[test]
 fn leader_changes_members_between_handovers_that_fail() {
-    run_seeds("single_operator_run", 153..154);
+    run_seeds("single_operator_run", 66..67);
 }
 
 #[test]
