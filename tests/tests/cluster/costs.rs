@@ -1,6 +1,7 @@
 //! The work of routine operations does not grow with a cluster's history.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
 use process_tests::random::{SeededRng, seed};
@@ -10,6 +11,8 @@ use crate::metric;
 
 const HOUR_NS: u64 = 3_600_000_000_000;
 const SMALL_TABLES: usize = 20;
+/// A node does long work at a low priority, so a large sync can take over a minute while other processes are busy.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The bytes that the database has read from files, as a multiple of the size of its data files.
 fn file_readings(node: &ClusterNode) -> f64 {
@@ -67,7 +70,10 @@ pub fn add_second_node(cluster: &mut Cluster) {
     cluster.nodes[1].start();
     let command = format!("cluster add-node 2 {}", cluster.nodes[1].address);
     cluster.nodes[0].run(&command);
-    cluster.nodes[1].wait_for_state("member");
+
+    wait::until("the end of the sync", SYNC_TIMEOUT, || {
+        (cluster.nodes[1].member_state() == "member").then_some(())
+    });
 }
 
 pub fn assert_same_history(cluster: &Cluster) {
