@@ -230,9 +230,9 @@ fn changes_that_meet_a_handover_succeed_in_clusters_of_two_to_five() {
     run_seeds("single_handover_run", seeds);
 }
 
-/// In this run, a node wins the election while the old leader is asking a silent voter.
+/// In this run, a node wins the election while the old leader still waits for the answer to its second request.
 #[test]
-fn handover_that_waits_for_a_silent_candidate_ends_when_another_node_leads() {
+fn handover_that_waits_for_an_answer_ends_when_another_node_leads() {
     run_seeds("single_handover_run", 14..15);
 }
 

@@ -11,7 +11,7 @@ use crate::metric;
 
 const HOUR_NS: u64 = 3_600_000_000_000;
 const SMALL_TABLES: usize = 20;
-/// A node does long work at a low priority, so a large sync can take over a minute while other processes are busy.
+/// A large sync can take over a minute while other processes keep the processors busy.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The bytes that the database has read from files, as a multiple of the size of its data files.
