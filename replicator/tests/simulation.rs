@@ -242,6 +242,12 @@ fn changes_that_waited_for_one_handover_are_committed_before_the_next() {
     run_seeds("single_handover_run", 63..64);
 }
 
+/// In this run, the first candidate is defeated, and the old leader wins shortly before its next attempt is due.
+#[test]
+fn leader_that_has_just_won_again_asks_no_candidate_before_it_can_vote() {
+    run_seeds("single_handover_run", 180..181);
+}
+
 fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {
     let next_seed = AtomicU64::new(first);
     let worker = || {

@@ -7,9 +7,9 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use openraft::RaftMetrics;
+use openraft::{RaftMetrics, ServerState};
 use proto::v1::{CampaignRequest, Member, NodeState};
-use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 use crate::heartbeat::caught_up;
 use crate::heartbeat::introduction::local_introduction;
@@ -85,9 +85,11 @@ async fn make_attempts(node: &Node, raft: &Raft) {
     let mut requests = 0;
     let mut heirs = None;
     for _ in waited_attempts.min(HANDOVER_ATTEMPTS - 1)..HANDOVER_ATTEMPTS {
+        let mut deadline = Instant::now() + attempt_duration;
+        drop(timeout_at(deadline, wait_until_leader_can_vote(raft)).await);
+
         let is_leader = node.raft.view.borrow().is_leader;
         let guard = HandoverGuard::new(raft);
-        let mut deadline = Instant::now() + attempt_duration;
         if is_leader {
             heirs = request_election(node, raft, requests).await;
             requests += 1;
@@ -105,6 +107,16 @@ async fn make_attempts(node: &Node, raft: &Raft) {
 
 fn has_other_leader(view: &RaftView) -> bool {
     !view.is_leader && view.leader != 0
+}
+
+/// A leader refuses every vote for the longest election timeout after it has won. A candidate that it asked in that time
+/// would depose it without winning, so it goes on committing changes until then.
+async fn wait_until_leader_can_vote(raft: &Raft) {
+    let election = raft.with_raft_state(|state| (state.server_state, state.vote_last_modified()));
+    if let Ok((ServerState::Leader, Some(elected_at))) = election.await {
+        let lease = Duration::from_millis(raft.config().election_timeout_max);
+        sleep(lease.saturating_sub(elected_at.elapsed())).await;
+    }
 }
 
 /// Holds proposals until a candidate has deposed this node, for [`MAX_HOLD`] at most. Returns `None` if no candidate has
