@@ -1,7 +1,7 @@
 //! Assembles a running replicator from its configuration.
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -153,6 +153,7 @@ impl App {
     }
 
     async fn shut_down(mut self) {
+        self.node.is_stopping.store(true, Ordering::Relaxed);
         if self.node.raft.view.borrow().is_leader {
             let handover = members::handover::hand_over(&self.node);
             if tokio::time::timeout(Duration::from_secs(3), handover)
@@ -305,6 +306,7 @@ fn build_node(
         replicated_version: ReplicatedVersion::default(),
         last_runs: watch::Sender::default(),
         is_draining: AtomicBool::new(false),
+        is_stopping: AtomicBool::new(false),
         replicated_everywhere: AtomicU64::new(0),
         formation_problems: parking_lot::Mutex::default(),
         lost_majority: parking_lot::Mutex::default(),

@@ -57,6 +57,7 @@ pub struct Node {
     pub replicated_version: ReplicatedVersion,
     pub last_runs: watch::Sender<LastRuns>,
     pub is_draining: AtomicBool,
+    pub is_stopping: AtomicBool,
     /// Every member has all writes below this version; 0 while that is not known.
     pub replicated_everywhere: AtomicU64,
     /// What keeps this node from forming or joining a cluster.

@@ -218,3 +218,32 @@ fn member_whose_wal_and_catalog_fail_for_a_moment_catches_up_by_itself() {
         assert!(!healthy.sandbox.log().contains("restarting to recover"));
     }
 }
+
+/// With this election timeout, the new leader cannot vote for longer than its stop may take. The other node would stand
+/// on its own only after more than eleven seconds of silence.
+#[test]
+fn leader_that_stops_right_after_its_election_still_asks_a_candidate() {
+    let mut cluster = Cluster::new(2);
+    cluster.avoid_elections();
+    let cluster = cluster.start_all();
+    let old_leader = cluster.leader();
+    let candidate = &cluster.nodes[old_leader];
+    let new_leader = &cluster.nodes[1 - old_leader];
+
+    candidate.run("cluster drain");
+    let term = wait::until("both nodes know the new term", RECOVERY_TIMEOUT, || {
+        let has_new_leader = cluster.leader() != old_leader;
+        let term = new_leader.replicator_metric("raft_term")?;
+        (has_new_leader && candidate.replicator_metric("raft_term") == Some(term)).then_some(term)
+    });
+
+    new_leader.signal_replicator("TERM");
+    wait::until("the replicator has stopped", RECOVERY_TIMEOUT, || {
+        let has_stopped = new_leader.replicator_metric("raft_term").is_none();
+        has_stopped.then_some(())
+    });
+
+    wait::until("the candidate stands", Duration::from_secs(8), || {
+        (candidate.replicator_metric("raft_term")? > term).then_some(())
+    });
+}

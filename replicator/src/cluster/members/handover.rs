@@ -5,6 +5,7 @@
 //! go to its successor.
 
 use std::cmp::Reverse;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::{RaftMetrics, ServerState};
@@ -17,6 +18,7 @@ use crate::heartbeat::senders::sending_peers;
 use crate::node::Node;
 use crate::raft::RaftView;
 use crate::raft::types::{Raft, RaftNode};
+use crate::status::clock_skew_warning;
 
 /// The number of times that a handover asks a voter to stand for election.
 const HANDOVER_ATTEMPTS: usize = 4;
@@ -28,6 +30,7 @@ const MAX_HOLD: Duration = Duration::from_secs(3);
 /// stops has only three seconds for its handover.
 const BEST_CANDIDATE_TIMEOUT: Duration = Duration::from_secs(1);
 const CAMPAIGN_TIMEOUT: Duration = Duration::from_secs(2);
+const LEASE_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 type Metrics = RaftMetrics<u64, RaftNode>;
 
@@ -86,7 +89,7 @@ async fn make_attempts(node: &Node, raft: &Raft) {
     let mut heirs = None;
     for _ in waited_attempts.min(HANDOVER_ATTEMPTS - 1)..HANDOVER_ATTEMPTS {
         let mut deadline = Instant::now() + attempt_duration;
-        drop(timeout_at(deadline, wait_until_leader_can_vote(raft)).await);
+        wait_until_leader_can_vote(node, raft).await;
 
         let is_leader = node.raft.view.borrow().is_leader;
         let guard = HandoverGuard::new(raft);
@@ -109,14 +112,26 @@ fn has_other_leader(view: &RaftView) -> bool {
     !view.is_leader && view.leader != 0
 }
 
-/// A leader refuses every vote for the longest election timeout after it has won. A candidate that it asked in that time
-/// would depose it without winning, so it goes on committing changes until then.
-async fn wait_until_leader_can_vote(raft: &Raft) {
+/// A leader refuses every vote during the lease that begins with its election. A candidate that it asked in that time
+/// would depose it without winning. So it goes on committing changes until then, unless it cannot.
+async fn wait_until_leader_can_vote(node: &Node, raft: &Raft) {
     let election = raft.with_raft_state(|state| (state.server_state, state.vote_last_modified()));
-    if let Ok((ServerState::Leader, Some(elected_at))) = election.await {
-        let lease = Duration::from_millis(raft.config().election_timeout_max);
-        sleep(lease.saturating_sub(elected_at.elapsed())).await;
+    let Ok(Ok((ServerState::Leader, Some(elected_at)))) = timeout(MAX_HOLD, election).await else {
+        return;
+    };
+
+    let lease = Duration::from_millis(raft.config().election_timeout_max);
+    while elected_at.elapsed() < lease && can_go_on_leading(node) {
+        sleep(LEASE_POLL_INTERVAL).await;
     }
+}
+
+/// A node that stops cannot wait. If it left without asking a candidate, the others would need a lease and an election
+/// timeout to replace it.
+fn can_go_on_leading(node: &Node) -> bool {
+    !node.is_stopping.load(Ordering::Relaxed)
+        && node.database_status.state.borrow().is_some()
+        && clock_skew_warning(node).is_none()
 }
 
 /// Holds proposals until a candidate has deposed this node, for [`MAX_HOLD`] at most. Returns `None` if no candidate has
