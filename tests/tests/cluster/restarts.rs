@@ -219,8 +219,8 @@ fn member_whose_wal_and_catalog_fail_for_a_moment_catches_up_by_itself() {
     }
 }
 
-/// With this election timeout, the new leader cannot vote for longer than its stop may take. The other node would stand
-/// on its own only after more than eleven seconds of silence.
+/// With this election timeout, the lease in which the new leader refuses votes outlasts its stop. The other node would
+/// stand on its own only after more than eleven seconds of silence.
 #[test]
 fn leader_that_stops_right_after_its_election_still_asks_a_candidate() {
     let mut cluster = Cluster::new(2);

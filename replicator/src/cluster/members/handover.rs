@@ -113,7 +113,7 @@ fn has_other_leader(view: &RaftView) -> bool {
 }
 
 /// A leader refuses every vote during the lease that begins with its election. A candidate that it asked in that time
-/// would depose it without winning. So it goes on committing changes until then, unless it cannot.
+/// would depose it without winning. So it goes on leading until then, as long as it can.
 async fn wait_until_leader_can_vote(node: &Node, raft: &Raft) {
     let election = raft.with_raft_state(|state| (state.server_state, state.vote_last_modified()));
     let Ok(Ok((ServerState::Leader, Some(elected_at)))) = timeout(MAX_HOLD, election).await else {
@@ -127,7 +127,7 @@ async fn wait_until_leader_can_vote(node: &Node, raft: &Raft) {
 }
 
 /// A node that stops cannot wait. If it left without asking a candidate, the others would need a lease and an election
-/// timeout to replace it.
+/// timeout to replace it. A leader without its database, or with a wrong clock, would complete no change while it waited.
 fn can_go_on_leading(node: &Node) -> bool {
     !node.is_stopping.load(Ordering::Relaxed)
         && node.database_status.state.borrow().is_some()
