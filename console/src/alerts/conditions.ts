@@ -12,7 +12,7 @@ export function conjuncts(condition: Token[]): Token[][] {
 
   // The first `AND` after a `BETWEEN` belongs to that.
   const isJoint = (token: Token, before: Token[]): boolean => {
-    const last = before.findLast((other) => isWord(other, 'and', 'between'))
+    const last = before.filter((other) => isWord(other, 'and', 'between')).at(-1)
     return isWord(token, 'and') && !isWord(last, 'between')
   }
   const parts = splitAt(all, isJoint)

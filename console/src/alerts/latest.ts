@@ -24,7 +24,7 @@ function meetsCondition(definition: Definition, { time, value }: LatestPoint, no
 /** The series that the alert counts as one, each group with its newest point first. */
 export function groupBySubject(latest: LatestPoint[], ignoredTags: string[]): LatestPoint[][] {
   const groups = new Map<string, LatestPoint[]>()
-  for (const point of latest.toSorted((a, b) => b.time - a.time)) {
+  for (const point of [...latest].sort((a, b) => b.time - a.time)) {
     const subject = JSON.stringify(Object.entries(point.tags).filter(([tag]) => !ignoredTags.includes(tag)))
     const group = groups.get(subject) ?? []
     group.push(point)

@@ -18,7 +18,7 @@ export function lastPointTime(value: string): number | undefined {
 
 /** Reads a text such as ` floor=2 room=living room`. It escapes nothing, so only the known tags tell where a value ends. */
 function readTags(text: string, tags: string[]): TagFilter[] | undefined {
-  const longestFirst = tags.toSorted((a, b) => b.length - a.length)
+  const longestFirst = [...tags].sort((a, b) => b.length - a.length)
   // A subject that would end with a backslash has a space after it.
   const [start, ...pieces] = text.replace(/\\ $/, '\\').split(new RegExp(` (${longestFirst.map(regex).join('|')})=`))
   if (start) return undefined

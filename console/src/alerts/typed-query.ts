@@ -80,8 +80,8 @@ function readColumns(list: Token[], isSql: boolean): { field: string; leftOut: s
 
 /** The `SELECT` with the last `FROM`, and the text around it if there is any. */
 function innermostSelect(all: Token[]): { select: Token[]; around: string[] } {
-  const from = all.findLastIndex((token) => isWord(token, 'from'))
-  const start = all.findLastIndex((token, index) => index < from && isWord(token, 'select'))
+  const from = all.map((token) => isWord(token, 'from')).lastIndexOf(true)
+  const start = all.map((token, index) => index < from && isWord(token, 'select')).lastIndexOf(true)
   const bracket = enclosingBrackets(all)[start]
   const rest = all.slice(start, bracket && closingIndex(all, bracket.open))
   const [select = []] = splitAt(rest, ({ text }) => text === ';')

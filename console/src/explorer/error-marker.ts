@@ -48,11 +48,11 @@ function tokenAtPosition(
   for (const [number, text] of sent.entries()) {
     if (index < text.length) {
       const first = index === text.length - 1 && isEarly(all[number + 1]) ? number + 1 : number
-      return all.slice(first).find(isSignificant) ?? all.findLast(isSignificant)
+      return all.slice(first).find(isSignificant) ?? all.filter(isSignificant).at(-1)
     }
     index -= text.length
   }
-  return all.findLast(isSignificant)
+  return all.filter(isSignificant).at(-1)
 }
 
 /** Without a range, the node has received the text as it is. */

@@ -19,7 +19,7 @@ function dottedName(following: Token[]): string[] {
 export function statementSource(spec: QuerySpec): (Source & { namesPolicy: boolean }) | undefined {
   const language = languageOf(spec)
   const all = tokens(spec.q ?? '', language).filter(isSignificant)
-  const index = all.findLastIndex(({ kind, text }) => kind === 'keyword' && text.toUpperCase() === 'FROM')
+  const index = all.map(({ kind, text }) => kind === 'keyword' && text.toUpperCase() === 'FROM').lastIndexOf(true)
   const [measurement, ...qualifiers] = index < 0 ? [] : dottedName(all.slice(index + 1)).reverse()
   if (!measurement || all[0]?.text.toUpperCase() !== 'SELECT') return undefined
   const [policy, database] =

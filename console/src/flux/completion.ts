@@ -101,7 +101,9 @@ function namesAt(all: Token[], index: number): FluxNames | undefined {
   const kind = kindAt(all, index)
   if (!kind) return undefined
 
-  const bucket = bucketArguments(all).findLast((argument) => argument.index < index)
+  const bucket = bucketArguments(all)
+    .filter((argument) => argument.index < index)
+    .at(-1)
   const isSelected = (token: Token, at: number): boolean =>
     isPlainString(token) && kindAt(all, at) === 'measurements' && !follows(all, at, '!', '=')
   const selected = all.filter((token, at) => at > (bucket?.index ?? 0) && at < index && isSelected(token, at))

@@ -29,7 +29,7 @@ const upper = (token: Token | undefined) => (token?.kind === 'keyword' ? token.t
 /** The last word before a place that decides what may follow. */
 function clauseOf(before: Token[]): string | undefined {
   const clauses = ['SELECT', 'FROM', 'WHERE', 'GROUP', 'ORDER']
-  return upper(before.findLast((token) => token.kind === 'keyword' && clauses.includes(upper(token)!)))
+  return upper(before.filter((token) => token.kind === 'keyword' && clauses.includes(upper(token)!)).at(-1))
 }
 
 function placeAfter(before: Token[]): Place {
@@ -77,7 +77,7 @@ const isName = (token: Token | undefined) =>
 
 /** What the last `FROM` of a statement names. */
 function sourceOf(statement: Token[]): string {
-  const at = statement.findLastIndex((token, at) => upper(token) === 'FROM' && isName(statement[at + 1]))
+  const at = statement.map((token, at) => upper(token) === 'FROM' && isName(statement[at + 1])).lastIndexOf(true)
   if (at < 0) return ''
   const after = statement.slice(at + 1)
   const end = after.findIndex((token) => !isName(token))
@@ -89,7 +89,7 @@ function sourceOf(statement: Token[]): string {
 
 /** The name in front of `=` or `!=`, without quotes. */
 function comparedTag(before: Token[]): string {
-  const token = before.findLast((token) => token.kind === 'name' || token.kind === 'word')
+  const token = before.filter((token) => token.kind === 'name' || token.kind === 'word').at(-1)
   return unquoted(token?.text ?? '')
 }
 
@@ -101,7 +101,7 @@ export function completionAt(text: string, at: number): Completion | undefined {
   const typed = typedAt(all, at)
   if (!typed) return undefined
   const { from } = typed
-  const begin = all.findLast((token) => token.text === ';' && token.to <= from)?.to ?? 0
+  const begin = all.filter((token) => token.text === ';' && token.to <= from).at(-1)?.to ?? 0
   const end = all.find((token) => token.text === ';' && token.from >= from)?.from ?? text.length
   const statement = all.filter((token) => token.from >= begin && token.to <= end && isSignificant(token))
   const before = statement.filter((token) => token.to <= from)

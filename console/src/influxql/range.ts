@@ -34,7 +34,9 @@ export function intervalOf(range: Range): string {
   const shortStep = SHORT_STEPS_MS.find((step) => step >= (1000 * seconds) / BUCKETS)
   if (shortStep) return `${shortStep}ms`
   const step = STEPS.find((step) => step >= seconds / BUCKETS) ?? STEPS.at(-1)!
-  const [unit, size] = Object.entries(UNIT_SECONDS).findLast(([, size]) => step % size === 0)!
+  const [unit, size] = Object.entries(UNIT_SECONDS)
+    .filter(([, size]) => step % size === 0)
+    .at(-1)!
   return `${step / size}${unit}`
 }
 

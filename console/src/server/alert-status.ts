@@ -59,7 +59,7 @@ export function alertStatus(alert: Alert, now: number): Status {
 /** Those that fire or fail come first, and those that are fine last. */
 export function byUrgency(alerts: Alert[], now: number): Alert[] {
   const rank = (alert: Alert): number => ['bad', 'doubtful', 'good'].indexOf(alertStatus(alert, now).tone ?? '')
-  return alerts.toSorted((a, b) => rank(a) - rank(b))
+  return [...alerts].sort((a, b) => rank(a) - rank(b))
 }
 
 /** All alerts in a few words. A paused one does not count as firing, but a failing one with firing series does. */
