@@ -155,7 +155,7 @@ fn exit_with(error: &clap::Error) -> ! {
 /// would also reject the environment variable `HYPERBYTEDB_URL`, which is often set for other commands.
 fn check_restore_target(matches: &ArgMatches) -> Result<(), clap::Error> {
     let restore = matches.subcommand_matches("restore");
-    let Some(restore) = restore.filter(|restore| !restore.contains_id("database")) else {
+    let Some(restore) = restore.filter(|restore| !restore::contacts_node(restore)) else {
         return Ok(());
     };
     let mut options = ["url", "user", "password_file", "unix_socket", "ca"].into_iter();
@@ -163,7 +163,7 @@ fn check_restore_target(matches: &ArgMatches) -> Result<(), clap::Error> {
         options.find(|id| restore.value_source(id) == Some(ValueSource::CommandLine));
     explicit_option.map_or(Ok(()), |id| {
         let message = format!(
-            "--{} needs --db: without it, restore writes to the directories in --config and does not contact a node\n",
+            "--{} needs --db or --merge: without them, restore writes to the directories in --config and does not contact a node\n",
             id.replace('_', "-")
         );
         Err(clap::Error::raw(clap::error::ErrorKind::MissingRequiredArgument, message))

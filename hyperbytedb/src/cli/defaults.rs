@@ -114,7 +114,7 @@ fn ignores_url(matches: &ArgMatches) -> bool {
 fn node_from_environment(matches: &ArgMatches) -> Option<&Url> {
     match matches.subcommand() {
         // These contact no node.
-        Some(("restore", restore)) if !restore.contains_id("database") => None,
+        Some(("restore", restore)) if !commands::restore::contacts_node(restore) => None,
         Some(("backup", backup)) if backup.subcommand().is_some() => None,
         Some((_, sub_matches)) => node_from_environment(sub_matches),
         None => {

@@ -8,6 +8,7 @@ mod current_admin;
 pub mod files;
 pub mod iceberg;
 pub mod import;
+pub mod merge;
 pub mod migration;
 pub mod monitoring;
 pub mod session;

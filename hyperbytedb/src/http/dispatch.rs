@@ -31,7 +31,7 @@ use tower::Service;
 use super::admin::backup::ActiveBackups;
 use super::admin::compaction::{self, CompactionQueue};
 use super::admin::{
-    backup, cardinality, cluster, files, iceberg, import, migration, monitoring, session,
+    backup, cardinality, cluster, files, iceberg, import, merge, migration, monitoring, session,
 };
 use super::common::compress::compress;
 use super::common::cors;
@@ -366,6 +366,7 @@ impl RouteBackends {
             RouteAction::Import => {
                 Box::pin(import::handle(self.write.clone(), request, engine)).await
             }
+            RouteAction::Merge => Box::pin(merge::handle(&self.write, engine, request)).await,
             RouteAction::Digest => Box::pin(backup::digest(&self.reads, engine, request)).await,
             RouteAction::Migration => Box::pin(self.migrate(request)).await,
             RouteAction::Console => console::page(&request.headers, self.console_enabled),

@@ -67,6 +67,7 @@ pub enum RouteAction {
     Iceberg,
     IcebergCatalog,
     Import,
+    Merge,
     Digest,
     Migration,
     Cardinality,

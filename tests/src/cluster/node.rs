@@ -247,20 +247,19 @@ impl ClusterNode {
         command
     }
 
-    /// Exports databases and empties the node, as "Bring a node back" in `docs/membership.md` says. Returns the files.
-    pub fn export_and_wipe(&mut self, databases: &[&str]) -> Vec<String> {
-        let file = |name| self.sandbox.path().join(format!("{name}.lp"));
-        let files: Vec<String> = (databases.iter())
-            .map(|name| file(name).display().to_string())
-            .collect();
+    /// Empties the node, as "Bring a node back" in `docs/membership.md` says. Returns the arguments of the merge that
+    /// reads its old data.
+    pub fn move_data_aside(&mut self) -> String {
         self.kill();
-        self.run_standalone(|node| {
-            for (name, file) in databases.iter().zip(&files) {
-                node.run(&format!("export --db {name} --out {file}"));
-            }
-        });
+
+        let old = self.sandbox.path().join("old-data");
+        fs::create_dir(&old).expect("a folder for the old data");
+        for (name, old_name) in [("data", "files"), ("wal", "wal"), ("meta", "meta")] {
+            fs::rename(self.sandbox.path().join(name), old.join(old_name)).expect("a move");
+        }
+
         self.wipe();
-        files
+        format!("restore --merge --from {} --apply", old.display())
     }
 
     /// Reads the replicator's metric `hyperbytedb_replicator_{name}`. Returns `None` if the replicator does not respond

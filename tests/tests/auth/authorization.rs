@@ -38,6 +38,12 @@ const ROUTE_CASES: &[RouteCase] = &[
         [401, 401, 200, 200, 200, 200, 200],
     ),
     (
+        "POST",
+        "/api/v1/merge?db=db&rp=autogen&apply=true",
+        "",
+        [401, 401, 403, 403, 403, 403, 200],
+    ),
+    (
         "GET",
         "/debug/vars",
         "",

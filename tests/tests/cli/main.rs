@@ -24,6 +24,7 @@ mod influxd;
 mod inspect;
 mod letter_case;
 mod login;
+mod merge;
 mod migrate;
 mod migrate_model;
 mod moved_node;

@@ -67,10 +67,14 @@ fn cluster_takes_schema_of_first_standalone_node_and_excludes_the_second() {
         { states }.find(|state| *state != (Some(term), Some(0.0)))
     });
     assert_eq!(changed_state, None, "term and gaps, before {term} and 0");
-    assert_mentions(&cluster.nodes[2].replicator_log(), "hyperbytedb export");
-    let files = cluster.nodes[2].export_and_wipe(&["d"]);
+    assert_mentions(
+        &cluster.nodes[2].replicator_log(),
+        "hyperbytedb restore --merge",
+    );
+    let merge = cluster.nodes[2].move_data_aside();
     cluster.nodes[2].start();
-    cluster.nodes[0].run(&format!("import {}", files[0]));
+    cluster.wait_for_voters();
+    cluster.nodes[0].run(&merge);
     cluster.wait_for_count("SELECT count(v) FROM old", 2);
 }
 

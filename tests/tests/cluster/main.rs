@@ -20,6 +20,7 @@ mod late_drops;
 mod load_balancer;
 mod losses;
 mod member_states;
+mod merge;
 mod mirrors;
 mod mixed_versions;
 mod old_names;

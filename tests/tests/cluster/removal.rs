@@ -90,13 +90,16 @@ fn node_that_is_gone_is_removed_with_a_warning_and_its_points_can_be_recovered()
     cluster.nodes[2].start();
     cluster.nodes[2].wait_for_state("removed");
     let add = format!("cluster add-node 3 {}", cluster.nodes[2].address);
-    assert_mentions(&cluster.nodes[0].refusal(&add), "hyperbytedb export");
-    let files = cluster.nodes[2].export_and_wipe(&["d"]);
+    assert_mentions(
+        &cluster.nodes[0].refusal(&add),
+        "hyperbytedb restore --merge",
+    );
+    let merge = cluster.nodes[2].move_data_aside();
     cluster.nodes[2].start();
     cluster.nodes[0].run(&add);
-    cluster.nodes[0].run(&format!("import {}", files[0]));
-    cluster.wait_for_count(COUNT, 200);
     cluster.wait_for_voters();
+    cluster.nodes[0].run(&merge);
+    cluster.wait_for_count(COUNT, 200);
 }
 
 #[test]

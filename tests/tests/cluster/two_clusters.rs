@@ -80,7 +80,7 @@ fn cluster_of_rebuilt_nodes_yields_to_the_survivor_and_its_points_can_be_importe
     for index in [1, 2] {
         cluster.nodes[index].wait_for_state("excluded");
         let reply = cluster.client(index).try_write("d", "m v=1").unwrap();
-        assert_mentions(&reply.text(), "hyperbytedb export");
+        assert_mentions(&reply.text(), "hyperbytedb restore --merge");
     }
     for alert in ["NodeNotMember", "PeerRejected"] {
         prometheus.wait_for_alert(alert);
@@ -88,17 +88,14 @@ fn cluster_of_rebuilt_nodes_yields_to_the_survivor_and_its_points_can_be_importe
     assert!(cluster.nodes[0].is_ready());
     let removal = format!("cluster remove-node 1 {}", cluster.nodes[0].address);
     assert_mentions(&cluster.nodes[1].refusal(&removal), "stop it first");
-    let files = cluster.nodes[1].export_and_wipe(&["d", "young"]);
+    let merge = cluster.nodes[1].move_data_aside();
     cluster.nodes[2].wipe();
     cluster.nodes[0].force_new_cluster();
     cluster.nodes[1..].iter_mut().for_each(ClusterNode::start);
-    cluster.wait_for_leader();
-    for file in files {
-        cluster.nodes[0].run(&format!("import {file}"));
-    }
+    cluster.wait_for_voters();
+    cluster.nodes[0].run(&merge);
     cluster.wait_for_count(COUNT, 150);
     assert_eq!(cluster.client(0).rows("young", COUNT)[0][1], 1);
-    cluster.wait_for_voters();
     prometheus.wait_for_no_page();
 }
 

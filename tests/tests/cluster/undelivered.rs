@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use process_tests::cluster::wipe;
-use process_tests::{Cluster, Sandbox, tools};
+use process_tests::{Cluster, Sandbox, advice};
 
 use crate::{COUNT, assert_mentions, points, start_with_points};
 
@@ -18,31 +18,28 @@ fn assert_advice_keeps_undelivered_points(directories: &[&str], damage: impl FnO
     damage(member.sandbox.path());
 
     let refusal = member.sandbox.run_until_exit().output;
-    for words in ["aside", "undelivered points", "Read files on a second node"] {
+    for words in ["aside", "undelivered points"] {
         assert_mentions(&refusal, words);
     }
 
-    let second = Sandbox::new();
+    let old = Sandbox::new();
     for name in directories {
-        fs::rename(member.sandbox.path().join(name), second.path().join(name)).unwrap();
+        fs::rename(member.sandbox.path().join(name), old.path().join(name)).unwrap();
     }
     member.start();
     cluster.wait_for_count(COUNT, 100);
+    cluster.wait_for_voters();
 
-    let (is_recovered, output) = second.run_with_config(&["recover", "--from", "files"]);
-    assert!(is_recovered, "{output}");
-    let reader = second.start();
-    let export = [
-        "export",
-        "--db",
-        "d",
-        "--out",
-        "d.lp",
-        "--url",
-        reader.url(),
-    ];
-    tools::run(&mut second.command(&export));
-    cluster.nodes[0].run(&format!("import {}", second.path().join("d.lp").display()));
+    let advised = advice::find(&refusal, "hyperbytedb restore --merge")
+        .replace("hyperbytedb restore", "restore")
+        .replace("OLD_DATA_DIR", &old.data_dir().display().to_string())
+        .replace("OLD_WAL_DIR", &old.wal_dir().display().to_string());
+    // The status is 3 if the WAL is corrupt.
+    let output = cluster.nodes[0]
+        .command(&format!("{advised} --apply"))
+        .output()
+        .unwrap();
+    assert!(matches!(output.status.code(), Some(0 | 3)), "{output:?}");
     cluster.wait_for_count(COUNT, 150);
 }
 

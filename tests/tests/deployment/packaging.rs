@@ -307,7 +307,7 @@ fn check_cluster_setup(root: &Path) {
     let membership = page_blocks("docs/membership.md");
     let return_index = membership
         .iter()
-        .position(|block| block.is_tagged("toml on db4"))
+        .position(|block| block.text.contains("old-data-"))
         .unwrap();
     machines.run_blocks(&membership[..return_index]);
     let bring_back = recipes(&membership[return_index..]).next().unwrap();

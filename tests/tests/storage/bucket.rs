@@ -9,7 +9,7 @@ use std::time::Duration;
 use process_tests::disk::SmallDisk;
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::random::{SeededRng, seed};
-use process_tests::{Node, S3Service, Sandbox, tools, wait};
+use process_tests::{Node, S3Service, Sandbox, advice, tools, wait};
 use serde_json::Value;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -408,32 +408,14 @@ fn recovery_from_the_bucket_keeps_local_points_and_its_commands_bring_them_back(
     let node = sandbox.start();
     assert_eq!(node.client().rows("d", "SELECT v FROM m").len(), 1);
 
-    // The printed commands, but for the addresses.
-    let config = sandbox.data_dir().join(".replaced-1/node.toml");
-    let config = config.to_str().unwrap();
-    assert!(
-        output.contains(&format!("recover --from files --config {config}")),
-        "{output}"
-    );
-    tools::run(&mut sandbox.command(&["recover", "--from", "files", "--config", config]));
-    let mut second = Sandbox::new();
-    for line in fs::read_to_string(config).unwrap().lines() {
-        if let Some((key, directory)) = line.split_once("_dir = ") {
-            second.set("storage", &format!("{key}_dir"), directory);
-        }
-    }
-    let second_node = second.start();
-    tools::run(&mut sandbox.command(&[
-        "export",
-        "--url",
-        second_node.url(),
-        "--db",
-        "d",
-        "--out",
-        "d.lp",
-    ]));
-    tools::run(&mut sandbox.command(&["import", "d.lp", "--url", node.url()]));
+    let merge = advice::find(&output, "hyperbytedb restore --merge");
+    advice::follow(&format!("`{merge} --url {} --apply`", node.url()), merge);
     assert_eq!(node.client().rows("d", "SELECT sum(v) FROM m")[0][1], 6);
+
+    // Scripts may use this configuration of a second node.
+    let config = sandbox.data_dir().join(".replaced-1/node.toml");
+    let mut rebuild = sandbox.command(&["recover", "--from", "files", "--config"]);
+    assert!(tools::run(rebuild.arg(config)).contains("1 file of 1 database"));
 }
 
 fn flip_bit(path: &Path) {

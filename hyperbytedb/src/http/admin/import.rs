@@ -204,12 +204,14 @@ async fn store(mut service: Authorize<WriteService>, request: WriteRequest) -> W
             message: String::new(),
             code: FailureCode::Other,
             rejected_lines: None,
+            body: Vec::new(),
         },
         Err(error) => WriteResponse {
             status: error.status().as_u16(),
             message: error.to_string(),
             code: error.code(),
             rejected_lines: error.rejected_lines(),
+            body: Vec::new(),
         },
     }
 }

@@ -506,6 +506,24 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::for_admins("/api/v1/digest", "GET", RouteAction::Digest)
     },
     Route {
+        class: RequestClass::Write,
+        duty: Some(Duty::ReadPoints),
+        description: "Used by [`restore --merge`](backup.md#get-points-back). The body has points as columnar MessagePack, \
+        with times in nanoseconds, and may be empty. The node looks up each value in `db` and `rp`, following renames. \
+        With `apply=true`, it stores the values that it lacks. Otherwise it changes nothing, and the policy need not \
+        exist; `duration_ns` then says how long it would keep points.\n\n\
+        | Member | Meaning |\n\
+        |---|---|\n\
+        | `database`, `has_policy` | The current name of the database, or `null`, and whether it has the policy. |\n\
+        | `measurements` | The missing values of each measurement: their `fields`, their `count`, and their first and \
+        last `time`. |\n\
+        | `series` | The same for each series. With more than 50 series, it is incomplete. |\n\
+        | `different`, `expired` | The number of values for which the node has another one, and of those that have \
+        expired. |",
+        example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/merge?db=home&rp=autogen""#,
+        ..Route::for_admins("/api/v1/merge", "POST", RouteAction::Merge)
+    },
+    Route {
         duty: Some(Duty::ReadPoints),
         description: "Used by `hyperbytedb migrate` and `hyperbytedb shadow`: see [from-influxdb.md](from-influxdb.md). The \
         last path segment is the operation. The `status` operation reports whether a migration is in progress and \

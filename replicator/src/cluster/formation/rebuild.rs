@@ -140,7 +140,7 @@ async fn check_peers(node: &Node, state: &StateResponse) -> Result<(), RebuildEr
                 check_failures(&peers, &answers)?;
                 tracing::warn!(
                     "the old cluster has no leader with a majority, and its nodes ({leaderless_peers}) will stop \
-                     serving: before you empty them, export the writes that only they have (\"Bring a node back\" in \
+                     serving: when you empty them, keep their directories for the writes that only they have (\"Bring a node back\" in \
                      docs/membership.md)"
                 );
                 return Ok(());
@@ -288,7 +288,7 @@ fn loss_warnings(state: &StateResponse) -> Vec<String> {
 
     let warning = |loss| {
         format!(
-            "this node {loss}. If another node has them, export them before you empty it (\"Bring a node back\" in \
+            "this node {loss}. If another node has them, keep its directories when you empty it, and merge them (\"Bring a node back\" in \
              docs/membership.md)"
         )
     };

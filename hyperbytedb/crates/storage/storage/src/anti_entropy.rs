@@ -32,6 +32,7 @@ mod stored_digests;
 pub use cells::{DigestCell, DigestQuery};
 pub(crate) use cells::{busy_hours, digest_cells, series_digests};
 pub(crate) use rows::{PointOrder, chunk_to_batch, visit_points, visit_rows};
+pub use slices::split_into_slices;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,11 +1,13 @@
 //! Backups: a snapshot of an engine's data, as files and a manifest, and restoring an engine from one.
 
 mod encoding;
+mod old_files;
 mod recover;
 mod restore;
 mod restore_from_bucket;
 
 pub use crate::files::ChecksumWriter;
+pub use old_files::{OldFile, OldFileKind, cataloged_paths, is_set_aside, list_old_files};
 pub use recover::{
     CatalogState, LiftedDuration, RecoveryReport, WalState, create_numbered_directory, recover,
     recover_without_files,

@@ -10,6 +10,7 @@ mod listing;
 mod local_files;
 mod loss_warnings;
 mod membership;
+mod merging;
 mod migration;
 mod missing;
 mod moved_node;

@@ -10,7 +10,10 @@ use arrow_schema::ArrowError;
 use crate::disk::DiskFull;
 
 pub use self::loss::{Loss, shell_flag};
-pub use self::repair::{RepairSource, advise_config_file, config_flag, recover_command};
+pub use self::repair::{
+    RepairSource, advise_config_file, config_flag, merge_command, recover_command,
+    set_aside_command,
+};
 
 /// An error of the storage engine.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -207,10 +210,11 @@ pub enum StorageError {
     )]
     PeersRecover { files: usize },
     #[error(
-        "the catalog is intact, and a node with peers or evicted files cannot take in its {files} orphan(s): see \
-         \"Read files on a second node\" in docs/damage.md"
+        "the catalog is intact, and a node with peers or evicted files cannot take in its {files} orphan(s): start \
+         the node, and run {}",
+        set_aside_command(data_dir)
     )]
-    OrphansNeedSecondNode { files: usize },
+    OrphansNeedMerge { files: usize, data_dir: PathBuf },
     #[error(
         "none of the catalog's {files} file(s) is in {path}. If they are elsewhere, correct storage.data_dir or copy \
          them here. If they are lost for good, {}",
@@ -384,7 +388,7 @@ impl StorageError {
             | StorageError::IntactCatalog { .. }
             | StorageError::PeersRecover { .. }
             | StorageError::ForeignWal { .. }
-            | StorageError::OrphansNeedSecondNode { .. }
+            | StorageError::OrphansNeedMerge { .. }
             | StorageError::AllFilesMissing { .. }
             | StorageError::NodeRunning { .. }
             | StorageError::Stopped(_)

@@ -35,6 +35,7 @@ mod kv;
 mod lock;
 pub mod long_work;
 mod memtable;
+pub mod merging;
 pub mod metrics;
 pub mod migration;
 mod orphans;
@@ -55,7 +56,7 @@ mod wal;
 mod worker;
 mod write;
 
-pub use anti_entropy::{DigestCell, DigestQuery};
+pub use anti_entropy::{DigestCell, DigestQuery, split_into_slices};
 pub use ballast::BALLAST_FILE;
 pub use catalog::CatalogIdentity;
 pub use catalog::applied::{AppliedResult, ChangeRejection, LastApplied};
@@ -107,7 +108,7 @@ pub use engine::{
 };
 pub use error::{
     Loss, MigrationError, OrganizationError, RepairSource, Result, StorageError, TaskRefusal,
-    advise_config_file, config_flag, recover_command, shell_flag,
+    advise_config_file, config_flag, merge_command, recover_command, set_aside_command, shell_flag,
 };
 pub use files::{FileHandle, PendingBytes, RemoteStore, is_data_file_name, is_day_name};
 pub use formats::FormatVersions;

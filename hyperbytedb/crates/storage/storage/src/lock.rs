@@ -1,6 +1,7 @@
 //! A directory lock that keeps a node and an offline command from writing to the same directories.
 
 use std::fs::File;
+use std::io::ErrorKind;
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -29,6 +30,26 @@ impl DirectoryLock {
         Ok(Self {
             _files: [lock(&config.meta_dir)?, lock(&config.wal_dir)?],
         })
+    }
+
+    /// Returns true if another process has locked a directory. It writes nothing, so it works on a read-only disk.
+    ///
+    /// # Errors
+    /// When the directory's lock file cannot be read.
+    pub fn is_held(directory: &Path) -> Result<bool> {
+        let path = directory.join(LOCK_FILE);
+        let file = match File::open(&path) {
+            Ok(file) => file,
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
+            Err(error) => return Err(StorageError::io("cannot open file", path, error)),
+        };
+
+        // No node runs on a file system that has no locks, so other errors mean that nobody holds this one.
+        let outcome = fcntl_lock(&file, FlockOperation::NonBlockingLockShared);
+        Ok(matches!(
+            outcome,
+            Err(rustix::io::Errno::AGAIN | rustix::io::Errno::ACCESS)
+        ))
     }
 }
 

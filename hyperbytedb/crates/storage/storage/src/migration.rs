@@ -20,7 +20,9 @@ pub use crate::catalog::migration::{
 };
 pub use crate::clock::migrated::MigrationVersions;
 pub use compare::{BatchComparison, FieldFinding, FieldMatches, ValueOutcome};
-pub(crate) use compare::{compare, find_surplus};
+pub(crate) use compare::{
+    ExpectedField, ExpectedSeries, compare, expected_by_measurement, find_surplus, match_rows,
+};
 pub use digests::OriginDigests;
 pub(crate) use digests::digests;
 
@@ -58,9 +60,12 @@ enum ValueOrigin {
 
 /// Determines the origin of a value from its version.
 #[derive(Debug, Clone, Copy)]
-struct OriginClassifier(Option<(MigrationVersions, Version)>);
+pub(crate) struct OriginClassifier(Option<(MigrationVersions, Version)>);
 
 impl OriginClassifier {
+    /// Takes every value for a client's.
+    pub const WITHOUT_MIGRATION: Self = Self(None);
+
     fn new(state: &EngineState, scope: &VerifyScope) -> Self {
         let schema = state.schema.read();
         Self(

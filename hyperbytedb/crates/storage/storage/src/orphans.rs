@@ -26,7 +26,7 @@ use crossbeam_channel::Sender;
 pub(crate) use self::evidence::Evidence;
 use self::name::{COPY_SUFFIX, KEPT_SUFFIX, is_finished_data_file, rename};
 use crate::catalog::file::FileEntry;
-use crate::error::{Result, StorageError, config_flag, recover_command};
+use crate::error::{Result, StorageError, config_flag, recover_command, set_aside_command};
 use crate::files::{DirectoryListing, EVICTED_SUFFIX, LocalStore};
 use crate::flush_plan::is_short_of_space;
 use crate::parquet::access::DataFiles;
@@ -233,7 +233,10 @@ pub(crate) fn kept_warning(state: &EngineState) -> Option<String> {
     }
 
     let advice = if state.replication.source.is_some() || state.data_files.has_evicted_files() {
-        "To get those points, see \"Read files on a second node\" in docs/damage.md".to_string()
+        format!(
+            "To get those points, run {}",
+            set_aside_command(&state.config.data_dir)
+        )
     } else {
         format!(
             "To take them in, stop the node and run {}, after which deleted points may return",

@@ -26,7 +26,7 @@ use crate::table::Table;
 /// The Linux error code for an unreadable sector (`EIO`).
 const EIO: i32 = 5;
 /// The file name suffix of a quarantined file.
-const QUARANTINE_SUFFIX: &str = ".damaged";
+pub(crate) const QUARANTINE_SUFFIX: &str = ".damaged";
 
 /// At startup, finds files that are missing or have the wrong length. In a cluster they are quarantined; a standalone
 /// node only records the corruption. Check first that the data directory is mounted.

@@ -44,6 +44,7 @@ pub mod merge_part;
 mod overlap;
 pub mod page_bounds;
 pub mod part_stream;
+pub mod point_lookup;
 mod row_bytes;
 pub mod run_part;
 pub mod series_merge;

@@ -42,6 +42,7 @@ const LEVELS: &[&[&str]] = &[
     ],
     &["anti_entropy", "inspect", "retention", "scrub", "summarize"],
     &["migration"],
+    &["merging"],
     &["engine"],
     &["backup"],
     &["formats"],

@@ -30,6 +30,7 @@ pub struct WriteResponse {
     pub code: FailureCode,
     /// The number of lines that were not stored, if the node has counted them.
     pub rejected_lines: Option<u64>,
+    pub body: Vec<u8>,
 }
 
 /// Retries a write until the node accepts or rejects it. Writing the same points twice is harmless. If the node asks
@@ -84,6 +85,7 @@ pub fn write_with_retry(
                     code: FailureCode::for_write(response.code, &message),
                     message,
                     rejected_lines: classified.counted_lines,
+                    body: response_body,
                 });
             }
             Err(error @ (ConnectionError::Untrusted(_) | ConnectionError::WrongServer { .. })) => {

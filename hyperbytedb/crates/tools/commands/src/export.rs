@@ -20,6 +20,7 @@ use hyper::body::Incoming;
 use ownership::Mark;
 
 use self::lines::write_line_protocol;
+pub(crate) use self::session::undelivered_from;
 use crate::node_directories::warn_if_inside;
 
 /// The timeout for starting an export. It is long because the node first flushes its memtables.

@@ -1,9 +1,11 @@
 //! `hyperbytedb restore`: restores nodes and databases from backups.
 
 mod copy;
+mod directories;
 mod expiry;
 mod fetch;
 mod from_bucket;
+mod merge;
 mod recover;
 mod refusals;
 mod replaced;
@@ -12,12 +14,14 @@ mod stopped_node;
 
 use std::process::ExitCode;
 
-use clap::Args;
+use clap::{ArgMatches, Args};
 use client::connection::Connection;
 use client::output::{CommandError, report_outcome};
 use config::Config;
 use storage::backup::Manifest;
 
+use self::merge::MergeOptions;
+pub(crate) use self::merge::merge_table;
 pub use self::recover::{RecoverCommand, run_recover};
 use self::running_node::restore_database;
 pub(crate) use self::running_node::{
@@ -27,13 +31,15 @@ use self::stopped_node::{restore_node, run_repair};
 use super::backup::{StoredBackup, list_backup_names};
 use super::store::FileStore;
 
-/// Restore a backup to an empty node, or one database to a running node.
+/// Restore a backup to an empty node, or one database or missing points to a running node.
 ///
 /// The node's directories must be empty. Start the node as usual afterwards. With `--database`, the database is
 /// written to the running node at `--url`, whose other databases stay as they are.
+///
+/// To get deleted points back, use `--merge`.
 #[derive(Debug, Clone, Args)]
 pub struct RestoreCommand {
-    /// Backup location: a directory or `s3://BUCKET/PREFIX`
+    /// Backup location: a directory or `s3://BUCKET/PREFIX`. With `--merge`, it may also be a node's old directories
     #[arg(long)]
     from: String,
     /// Name of the backup, as printed by `backup list` (default: the newest)
@@ -54,23 +60,44 @@ pub struct RestoreCommand {
     force: bool,
     /// Restore only this database, to the node at `--url`.
     ///
-    /// The node must not have a database of that name; use `--as` to choose another name. If the backup is in S3, the
-    /// command downloads its files to `TMPDIR`.
+    /// Without `--merge`, the node must not have a database of that name; use `--as` to choose another name. If the
+    /// backup is in S3, the command downloads its files to `TMPDIR`.
     #[arg(long, visible_alias = "db", conflicts_with = "force")]
     database: Option<String>,
     /// Name of the restored database (default: its original name)
     #[arg(long = "as", requires = "database")]
     name: Option<String>,
+    /// Add to the node at `--url` the values that it lacks. The node's own values stay as they are.
+    ///
+    /// Without `--apply`, the command only lists what would return, and exits with 3 if there is anything. Without
+    /// `--db`, it takes all databases but `_internal`.
+    ///
+    /// If `--from` has no backups, it may contain a stopped node's directories `files`, `wal` and `meta`, or be a data
+    /// directory or a WAL itself. The command never changes them.
+    #[arg(long, conflicts_with = "force")]
+    merge: bool,
+    #[command(flatten)]
+    merge_options: MergeOptions,
     #[command(flatten)]
     connection: Connection,
 }
 
 #[must_use]
 pub fn run(command: &RestoreCommand, config: &Config) -> ExitCode {
+    if command.merge {
+        return report_outcome(merge::merge(command, config));
+    }
+
     match &command.database {
         None => run_repair(config, || restore_node(command, config)),
         Some(database) => report_outcome(restore_database(command, database, config)),
     }
+}
+
+/// Returns true if the arguments of `restore` make it write to a running node, and not to local directories.
+#[must_use]
+pub fn contacts_node(arguments: &ArgMatches) -> bool {
+    arguments.contains_id("database") || arguments.get_flag("merge")
 }
 
 /// The backup with the given name, or the newest one for which `is_candidate` returns true.

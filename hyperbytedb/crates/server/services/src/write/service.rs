@@ -191,19 +191,50 @@ impl WriteService {
     pub async fn store_reserved(
         &self,
         identity: Identity,
-        mut destination: WriteDestination,
+        destination: WriteDestination,
         batch: Batch,
         reservation: Option<BodyReservation>,
     ) -> Result<(), WriteError> {
+        let origin = WriteOrigin::Local;
+        let report = self
+            .store_batch(identity, destination, batch, origin, reservation)
+            .await?;
+        check_dropped(&report, 0)
+    }
+
+    /// Like [`WriteService::store_reserved`], for points that a node has accepted before. The rules for new points do
+    /// not apply to them, and their names are taken literally. Points that have just expired are left out.
+    ///
+    /// # Errors
+    /// When the write fails.
+    pub async fn import(
+        &self,
+        identity: Identity,
+        destination: WriteDestination,
+        batch: Batch,
+        reservation: Option<BodyReservation>,
+    ) -> Result<(), WriteError> {
+        let origin = WriteOrigin::Imported;
+        self.store_batch(identity, destination, batch, origin, reservation)
+            .await
+            .map(drop)
+    }
+
+    async fn store_batch(
+        &self,
+        identity: Identity,
+        mut destination: WriteDestination,
+        batch: Batch,
+        origin: WriteOrigin,
+        reservation: Option<BodyReservation>,
+    ) -> Result<WriteReport, WriteError> {
         let state = self.0.clone();
         // A separate task, so that a panic does not take down a caller that stores many batches.
         let task = tokio::spawn(async move {
             let consistency = destination.consistency;
-            state
-                .resolve(&identity, &mut destination, WriteOrigin::Local)
-                .await?;
+            state.resolve(&identity, &mut destination, origin).await?;
             let report = state
-                .write_to_engine(destination, batch, WriteOrigin::Local, "")
+                .write_to_engine(destination, batch, origin, "")
                 .await?;
             drop(reservation);
             if let Some(cluster) = &state.cluster {
@@ -211,8 +242,7 @@ impl WriteService {
             }
             Ok::<_, WriteError>(report)
         });
-        let report = task.await.unwrap_or(Err(WriteError::Interrupted))?;
-        check_dropped(&report, 0)
+        task.await.unwrap_or(Err(WriteError::Interrupted))
     }
 }
 

@@ -12,6 +12,7 @@ const SLICE_MAX_FILES: usize = 8;
 const SLICE_MAX_BYTES: u64 = 4 << 20;
 
 /// Cuts `range` at the starts of days. `files` holds the first time and the size of each file that overlaps it.
+#[must_use]
 pub fn split_into_slices(range: TimeSpan, mut files: Vec<(i64, u64)>) -> Vec<TimeSpan> {
     let day = |time: i64| time.max(range.first).div_euclid(DAY_NS);
     files.sort_unstable();

@@ -17,6 +17,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use self::files::FoundFiles;
+pub(super) use self::files::UNREADABLE_SUFFIX;
 pub use self::old_catalog::CatalogState;
 use self::old_catalog::OldCatalog;
 use self::old_wal::OldWal;
@@ -168,7 +169,10 @@ fn check_need(
             path: config.meta_dir.clone(),
         }),
         (0, files) if has_peers || !listing.evicted_files().is_empty() => {
-            Err(StorageError::OrphansNeedSecondNode { files })
+            Err(StorageError::OrphansNeedMerge {
+                files,
+                data_dir: config.data_dir.clone(),
+            })
         }
         (files, _) if has_peers => Err(StorageError::PeersRecover { files }),
         _ => Ok(()),

@@ -11,7 +11,7 @@ use std::iter::once;
 use std::sync::Arc;
 
 use crate::catalog::{CatalogIdentity, CatalogTransaction};
-use crate::error::{Result, StorageError};
+use crate::error::{Result, StorageError, merge_command, shell_flag};
 use crate::faults::NoFaults;
 use crate::ids::{CatalogId, WalId};
 use crate::state::EngineState;
@@ -173,8 +173,9 @@ fn keep_copy(state: &EngineState, wal_id: Option<WalId>) -> Result<()> {
     tracing::warn!(
         copy = %path.display(),
         "the catalog names another WAL than this one, whose writes may have reached no peer. The node keeps a copy \
-         of it: read that on a second node, or remove it. See \"A member's WAL or catalog is damaged\" in \
-         docs/cluster-damage.md"
+         of it: get its points with {}, or remove it. See \"A member's WAL or catalog is damaged\" in \
+         docs/cluster-damage.md",
+        merge_command(&shell_flag("from", &path.to_string_lossy()))
     );
     Ok(())
 }

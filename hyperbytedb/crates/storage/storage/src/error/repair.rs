@@ -1,13 +1,12 @@
 //! The advice for a node whose directories are lost or corrupt. It depends on who else has the node's points: a rebuild
 //! from an empty disk would leave a node with a bucket or peers healthy, and empty.
 
+use std::path::Path;
 use std::sync::OnceLock;
 
-use super::StorageError;
+use super::{StorageError, shell_flag};
 
 const MOVE_ASIDE: &str = "move storage.data_dir, storage.wal_dir and storage.meta_dir aside";
-const UNDELIVERED: &str = "Its undelivered points, which only this node has, are then missing, although the nodes \
-    compare as equal: to get them back, see \"Read files on a second node\" in docs/damage.md";
 const DAMAGED_MEMBER: &str =
     "For all steps, see \"A member's WAL or catalog is damaged\" in docs/cluster-damage.md";
 const LOST_MEMBER: &str =
@@ -42,6 +41,21 @@ pub fn config_flag() -> &'static str {
 #[must_use]
 pub fn recover_command(options: &str) -> String {
     format!("`hyperbytedb recover {options}{}`", config_flag())
+}
+
+/// The whole command that lists what this node lacks of some old files, in backticks. `options` begin with `--from`.
+#[must_use]
+pub fn merge_command(options: &str) -> String {
+    format!("`hyperbytedb restore --merge {options}{}`", config_flag())
+}
+
+/// The [`merge_command`] for the `.kept` and `.untrusted` files of a data directory.
+#[must_use]
+pub fn set_aside_command(data_dir: &Path) -> String {
+    // The owner may run it in another directory than the node's.
+    let data_dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.to_path_buf());
+    let from = shell_flag("from", &data_dir.to_string_lossy());
+    merge_command(&format!("{from} --set-aside"))
 }
 
 impl RepairSource {
@@ -115,7 +129,8 @@ impl RepairSource {
             ),
             Self::Peers => format!(
                 "To repair the node, move that directory aside and start the node, which then gets its latest points \
-                 from its peers. {UNDELIVERED}. {DAMAGED_MEMBER}"
+                 from its peers. {}. {DAMAGED_MEMBER}",
+                undelivered("--from OLD_WAL_DIR")
             ),
         }
     }
@@ -130,7 +145,18 @@ fn recover_from_bucket() -> String {
 }
 
 fn copy_peers() -> String {
-    format!("{MOVE_ASIDE} and start the node, which then copies its peers. {UNDELIVERED}")
+    format!(
+        "{MOVE_ASIDE} and start the node, which then copies its peers. {}",
+        undelivered("--from OLD_DATA_DIR --wal-dir OLD_WAL_DIR")
+    )
+}
+
+fn undelivered(options: &str) -> String {
+    format!(
+        "Its undelivered points, which only this node has, are then missing, although the nodes compare as equal: to \
+         get them back from what you have moved aside, run {}",
+        merge_command(options)
+    )
 }
 
 impl StorageError {

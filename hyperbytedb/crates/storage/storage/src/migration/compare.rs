@@ -1,4 +1,5 @@
-//! Compares the source server's points with this node's, value by value.
+//! Compares the source server's points with this node's, value by value. `merging` looks up the values of a backup in
+//! the same way.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -15,9 +16,8 @@ use super::{OriginClassifier, ValueOrigin, VerifyScope, visit_batches};
 use crate::catalog::record::{ColumnDef, TableName};
 use crate::clock::Version;
 use crate::error::Result;
-use crate::read::series_merge::MergedBatch;
 use crate::rows::{Column, Rows};
-use crate::series::{decode_key, encode_key};
+use crate::series::{SeriesId, decode_key, encode_key};
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
@@ -66,17 +66,19 @@ pub struct BatchComparison {
 }
 
 /// A field of one series on the source server, with the results of its lookup on this node.
-struct ExpectedField<'a> {
-    rows: &'a points::Table,
-    range: Range<usize>,
-    field: &'a FieldColumn,
+pub(crate) struct ExpectedField<'a> {
+    pub rows: &'a points::Table,
+    pub range: Range<usize>,
+    pub field: &'a FieldColumn,
+    /// The index of `rows` in their batch, and that of `field` in `rows`.
+    pub position: (usize, usize),
     /// The outcome for each row of the range; `None` if the value is equal on both sides, or null.
-    outcomes: Vec<Option<ValueOutcome>>,
+    pub outcomes: Vec<Option<ValueOutcome>>,
     matches: FieldMatches,
 }
 
 /// The expected fields of a measurement, grouped by series key.
-type ExpectedSeries<'a> = HashMap<Vec<u8>, Vec<ExpectedField<'a>>>;
+pub(crate) type ExpectedSeries<'a> = HashMap<Vec<u8>, Vec<ExpectedField<'a>>>;
 
 type TombstoneList = Vec<Arc<DatabaseTombstone>>;
 
@@ -105,7 +107,8 @@ pub(crate) fn compare(
                 time,
                 Some(&key_filter),
                 &mut |merged_batch, columns| {
-                    match_batch(&merged_batch, columns, classifier, &mut series);
+                    let key = |id| merged_batch.keys[id as usize].as_slice();
+                    match_rows(&merged_batch.rows, key, columns, classifier, &mut series);
                 },
             )?;
         }
@@ -141,27 +144,33 @@ pub(crate) fn compare(
     Ok(comparison)
 }
 
-fn expected_by_measurement(batch: &Batch) -> BTreeMap<&str, ExpectedSeries<'_>> {
+/// Groups the values of a batch. Each counts as missing until [`match_rows`] finds it.
+pub(crate) fn expected_by_measurement(batch: &Batch) -> BTreeMap<&str, ExpectedSeries<'_>> {
     let mut measurements: BTreeMap<&str, ExpectedSeries<'_>> = BTreeMap::new();
-    for rows in &batch.tables {
+    for (table_index, rows) in batch.tables.iter().enumerate() {
         let mut start = 0;
         for series_rows in rows.series_indexes.chunk_by(|a, b| a == b) {
             let range = start..start + series_rows.len();
             start = range.end;
             let key = encode_key(&rows.series[series_rows[0] as usize]);
-            let fields = rows.fields.iter().map(|field| ExpectedField {
-                rows,
-                range: range.clone(),
-                field,
-                outcomes: range
-                    .clone()
-                    .map(|row| field.is_present(row).then_some(ValueOutcome::Missing))
-                    .collect(),
-                matches: FieldMatches {
-                    id: field_id(&key, &field.name),
-                    ..FieldMatches::default()
-                },
-            });
+            let fields = rows
+                .fields
+                .iter()
+                .enumerate()
+                .map(|(field_index, field)| ExpectedField {
+                    rows,
+                    range: range.clone(),
+                    field,
+                    position: (table_index, field_index),
+                    outcomes: range
+                        .clone()
+                        .map(|row| field.is_present(row).then_some(ValueOutcome::Missing))
+                        .collect(),
+                    matches: FieldMatches {
+                        id: field_id(&key, &field.name),
+                        ..FieldMatches::default()
+                    },
+                });
             let fields: Vec<_> = fields.collect();
             let series = measurements.entry(&rows.measurement).or_default();
             series.entry(key).or_default().extend(fields);
@@ -193,13 +202,14 @@ fn table_and_deletes(
     ))
 }
 
-fn match_batch(
-    batch: &MergedBatch,
+/// Sets the outcomes of the expected values that are in `rows`. `key` returns the key of a series of those.
+pub(crate) fn match_rows<'k>(
+    rows: &Rows,
+    key: impl Fn(SeriesId) -> &'k [u8],
     columns: &[ColumnDef],
     classifier: OriginClassifier,
     series: &mut ExpectedSeries<'_>,
 ) {
-    let rows = &batch.rows;
     let mut by_name: HashMap<&str, Vec<&Column>> = HashMap::new();
     for column in &rows.columns {
         by_name
@@ -208,11 +218,7 @@ fn match_batch(
             .push(column);
     }
     for (id, range) in rows.by_series() {
-        for expected in series
-            .get_mut(&batch.keys[id as usize])
-            .into_iter()
-            .flatten()
-        {
+        for expected in series.get_mut(key(id)).into_iter().flatten() {
             if let Some(columns) = by_name.get(expected.field.name.as_str()) {
                 expected.match_rows(rows, range.clone(), columns, classifier);
             }

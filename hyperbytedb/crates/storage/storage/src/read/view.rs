@@ -196,8 +196,17 @@ impl ReadView {
     /// # Errors
     /// When a file is missing or corrupt.
     pub fn merge_slice(&self, slice: TimeSpan, columns: &[ColumnId]) -> Result<Rows> {
-        let requested_columns = columns;
-        let columns = &self.multi_type_fields.source_columns(requested_columns);
+        let sources = self.multi_type_fields.source_columns(columns);
+        let rows = self.merge_stored_columns(slice, &sources)?;
+        Ok(self.multi_type_fields.resolve(rows, columns))
+    }
+
+    /// The merged rows of one slice, with the values as they were written.
+    pub(super) fn merge_stored_columns(
+        &self,
+        slice: TimeSpan,
+        columns: &[ColumnId],
+    ) -> Result<Rows> {
         let mut owned = self.read_files(slice, columns, ReadMode::WithVersions)?;
         let mut borrowed: Vec<&Rows> = Vec::new();
         for run in self.runs_within(slice) {
@@ -214,9 +223,7 @@ impl ReadView {
             tombstones: &self.tombstones,
             keep_empty_rows: self.keep_empty_rows,
         };
-        Ok(self
-            .multi_type_fields
-            .resolve(merge(&sources, &options)?, requested_columns))
+        merge(&sources, &options)
     }
 
     /// Reads the given stored columns within a time slice, and returns the rows of each file separately.
@@ -492,7 +499,11 @@ impl ReadView {
     }
 
     /// The row ranges of the selected series within a time range; `None` if they cover the whole run.
-    fn run_row_ranges(&self, run: &SortedRun, time: TimeSpan) -> Option<Vec<Range<usize>>> {
+    pub(super) fn run_row_ranges(
+        &self,
+        run: &SortedRun,
+        time: TimeSpan,
+    ) -> Option<Vec<Range<usize>>> {
         let is_contained = time.covers(run.time_span());
         if is_contained && self.selection.is_none() {
             return None;

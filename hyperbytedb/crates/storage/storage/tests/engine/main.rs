@@ -28,6 +28,7 @@ mod inspect;
 mod late_drops;
 mod listing;
 mod long_texts;
+mod merging;
 mod migration;
 mod mirror_marks;
 mod missing_points;

@@ -15,6 +15,8 @@ use serde::de::DeserializeOwned;
 
 use super::EXPORT_TIMEOUT;
 
+const WAIT_PATH: &str = "/api/v1/export?format=wait";
+
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the export has stopped, because its requests have reached different nodes. If the URL leads to a load balancer, \
@@ -37,6 +39,14 @@ struct WritesUndelivered {
 #[derive(Deserialize)]
 struct WaitOutcome {
     undelivered_from: Option<String>,
+}
+
+/// Waits for the earlier writes to other members. Returns the nodes whose writes may not have arrived.
+pub fn undelivered_from(session: &mut HttpSession) -> Result<Option<String>, CommandError> {
+    let response = session.send(Method::GET, WAIT_PATH, "", Bytes::new(), EXPORT_TIMEOUT)?;
+    let body = session.check_status(response)?;
+    let outcome: WaitOutcome = serde_json::from_slice(&session.read_to_end(body)?)?;
+    Ok(outcome.undelivered_from)
 }
 
 /// How a response names its node. An earlier release sends neither header.
@@ -100,7 +110,7 @@ impl ExportSession {
 
     /// Waits until the node has every point that another member may have exported. Earlier listings are then outdated.
     pub fn wait_for_peers(&mut self) -> Result<(), CommandError> {
-        let outcome: WaitOutcome = self.get_json("/api/v1/export?format=wait")?;
+        let outcome: WaitOutcome = self.get_json(WAIT_PATH)?;
         match outcome.undelivered_from {
             Some(nodes) => Err(WritesUndelivered { nodes }.into()),
             None => Ok(()),

@@ -10,6 +10,7 @@ use client::retry::write_with_retry;
 use points::columnar::ColumnarEncoder;
 use points::{Batch, FieldColumn, Table, TagSet, TimeSpan};
 use storage::Engine;
+use storage::merging::{MergeFindings, MergeReport};
 
 use super::expiry::{BackupRetention, warn_of_expired_points};
 
@@ -29,15 +30,7 @@ pub fn copy_points(
     let connection = connection
         .clone()
         .with_header("x-hyperbytedb-import", "true");
-    let mut sender = PointSender {
-        session: connection.session()?,
-        path: String::new(),
-        pending: Vec::new(),
-        body: ColumnarEncoder::default(),
-        rejected_count: 0,
-        expired_count: 0,
-        reported_measurements: HashSet::new(),
-    };
+    let mut sender = PointSender::new(&connection)?;
     for table in engine.with_schema(|schema| schema.tables(Some(database))) {
         let cutoff_ns = retention.cutoff(&table, engine.now_ns());
         sender.expired_count += retention.count_expired(engine, &table, cutoff_ns)?;
@@ -60,7 +53,7 @@ pub fn copy_points(
 }
 
 /// Splits sorted rows into what the encoder takes: tables of one series, in which each field has one type.
-fn uniform_parts(mut table: Table) -> Vec<Table> {
+pub(super) fn uniform_parts(mut table: Table) -> Vec<Table> {
     // `slice` takes time for each series of its table, so the series are attached afterwards.
     let series = std::mem::take(&mut table.series);
     let rows = table.rows();
@@ -102,7 +95,7 @@ fn encode(body: &mut ColumnarEncoder, part: &Table) {
 }
 
 /// Collects [`uniform_parts`] into requests.
-struct PointSender {
+pub(super) struct PointSender {
     session: HttpSession,
     path: String,
     /// The parts that are encoded in `body`.
@@ -111,12 +104,42 @@ struct PointSender {
     rejected_count: u64,
     expired_count: u64,
     reported_measurements: HashSet<String>,
+    /// The sum of the responses of `/api/v1/merge`.
+    findings: MergeFindings,
 }
 
 impl PointSender {
+    pub fn new(connection: &Connection) -> Result<Self, ConnectionError> {
+        Ok(Self {
+            session: connection.session()?,
+            path: String::new(),
+            pending: Vec::new(),
+            body: ColumnarEncoder::default(),
+            rejected_count: 0,
+            expired_count: 0,
+            reported_measurements: HashSet::new(),
+            findings: MergeFindings::default(),
+        })
+    }
+
+    /// The number of points that the node has refused.
+    pub fn rejected_count(&self) -> u64 {
+        self.rejected_count
+    }
+
+    /// Sends the pending parts, and returns what a merge has found since the last call.
+    pub fn take_findings(&mut self) -> Result<MergeFindings, ConnectionError> {
+        self.flush()?;
+        Ok(std::mem::take(&mut self.findings))
+    }
+
     fn set_target(&mut self, database: &str, policy: &str) -> Result<(), ConnectionError> {
         let [database, policy] = [database, policy].map(encode_parameter);
-        let path = format!("/write?db={database}&rp={policy}&forward=false");
+        self.set_path(format!("/write?db={database}&rp={policy}&forward=false"))
+    }
+
+    /// Sets the route and the parameters for the following parts.
+    pub fn set_path(&mut self, path: String) -> Result<(), ConnectionError> {
         if path != self.path {
             self.flush()?;
             self.path = path;
@@ -124,7 +147,7 @@ impl PointSender {
         Ok(())
     }
 
-    fn push(&mut self, part: Table) -> Result<(), ConnectionError> {
+    pub fn push(&mut self, part: Table) -> Result<(), ConnectionError> {
         encode(&mut self.body, &part);
         self.pending.push(part);
         if self.body.len() >= BODY_BYTES {
@@ -165,6 +188,7 @@ impl PointSender {
         let is_malformed = status == 400 && response.code == FailureCode::Malformed;
         match (status, parts) {
             (204, _) => Ok(()),
+            (200, _) => self.add_findings(&response.body),
             // These points have expired since they were read, or by the node's clock. Without a count, it is at least one.
             (400, _) if response.code == FailureCode::Expired => {
                 self.expired_count += response.rejected_lines.unwrap_or(1);
@@ -190,6 +214,16 @@ impl PointSender {
             }
             _ => self.send_halves(parts),
         }
+    }
+
+    fn add_findings(&mut self, body: &[u8]) -> Result<(), ConnectionError> {
+        let report: MergeReport = serde_json::from_slice(body).map_err(|_| {
+            let connection = self.session.connection();
+            connection.unexpected_response_error("a response to points")
+        })?;
+
+        self.findings.add(report.findings);
+        Ok(())
     }
 
     fn send_halves(&mut self, parts: &[Table]) -> Result<(), ConnectionError> {

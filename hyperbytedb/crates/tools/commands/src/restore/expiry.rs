@@ -65,7 +65,7 @@ impl BackupRetention {
 pub fn warn_of_expired_points(count: u64, database: &str) {
     if count > 0 {
         warn(&format!(
-            "not restored to {database}: {} that expired after the backup was taken. A separate node can read them: see \
+            "not restored to {database}: {} that expired after the backup was taken. To read them, see \
              \"Read expired points\" in docs/backup.md",
             format_count(count, "point")
         ));

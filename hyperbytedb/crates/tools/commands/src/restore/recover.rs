@@ -1,5 +1,6 @@
 //! `hyperbytedb recover`: restores a node from its bucket, or its catalog from its data files.
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -7,7 +8,10 @@ use client::output::{CommandError, format_count, print, warn};
 use config::Config;
 use influxql::{format_duration, quote_ident};
 use storage::backup::{self, CatalogState, RecoveryReport, WalState};
-use storage::{DirectoryLock, EngineConfig, RepairSource, StorageError, recover_command};
+use storage::{
+    DirectoryLock, EngineConfig, RepairSource, StorageError, merge_command, recover_command,
+    set_aside_command,
+};
 use storage_settings::mirror_settings;
 
 use super::from_bucket::{RecoveryOptions, recover_from_bucket};
@@ -105,15 +109,16 @@ fn recover_from_files(
         return Err(format!(
             "{files} data file(s) are only in the bucket, so the files on this disk are incomplete: use {}, which \
              moves aside what has not reached the bucket, and says how to get it back. If a start refuses only the \
-             WAL, move that away instead, and see \"Read files on a second node\" in docs/damage.md",
-            recover_command("--from s3 --force")
+             WAL, move that away instead, start the node, and get the WAL's points back with {}",
+            recover_command("--from s3 --force"),
+            merge_command("--from OLD_WAL_DIR")
         )
         .into());
     }
     let repair = RepairSource::new(config.replication.is_some(), has_bucket);
     let report = recovered.map_err(|error| error.with_repair_source(repair))?;
 
-    print_files(&report);
+    print_files(&report, &config.data_dir);
     print_wal(&report);
     print_losses(&report);
     print_durations(&report);
@@ -141,7 +146,7 @@ fn recover_from_files(
     Ok(())
 }
 
-fn print_files(report: &RecoveryReport) {
+fn print_files(report: &RecoveryReport, data_dir: &Path) {
     for path in &report.given_up {
         print(&format!(
             "given up: {path}, which is missing; other files or the WAL may have had its points\n"
@@ -160,7 +165,8 @@ fn print_files(report: &RecoveryReport) {
     for path in &report.left_out {
         print(&format!(
             "set aside: {path}, whose database, policy, measurement or field seems to have been dropped, or has \
-             another type or column now. To get its points, see \"Read files on a second node\" in docs/damage.md\n"
+             another type or column now. To get its points, start the node and run {}\n",
+            set_aside_command(data_dir)
         ));
     }
     for (path, reason) in &report.unreadable {

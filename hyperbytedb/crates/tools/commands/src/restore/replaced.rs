@@ -1,16 +1,16 @@
 //! Clears a node's directories for a restore or a recovery from its bucket, and keeps what their source lacks.
 //!
 //! The three directories may be on different disks, so each gets a subdirectory of its own, and nothing is copied. No
-//! start looks there. A second node can serve the files and the WAL, from which their points can be exported.
+//! start looks there. A merge reads the points of the files and the WAL from there.
 
 use std::collections::HashMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use client::output::{CommandError, format_bytes, format_count, print, shell_quote};
-use storage::backup::{Manifest, ReplacedCatalog, create_numbered_directory};
-use storage::{EngineConfig, is_finished_data_file};
+use client::output::{CommandError, format_bytes, format_count, print};
+use storage::backup::{Manifest, ReplacedCatalog, create_numbered_directory, is_set_aside};
+use storage::{EngineConfig, is_finished_data_file, merge_command, set_aside_command, shell_flag};
 
 use crate::node_directories::{REPLACED_DIR, node_entries, remove_empty_parents, remove_entries};
 
@@ -72,9 +72,10 @@ pub(super) fn move_node_aside(
         fs::create_dir_all(&config.data_dir)?;
         let node_dir = create_numbered_directory(&config.data_dir, REPLACED_DIR)?;
         let wal_dir = create_numbered_directory(&config.wal_dir, REPLACED_DIR)?;
-        let config_file = write_config(&node_dir, &wal_dir)?;
+        write_config(&node_dir, &wal_dir)?;
         let kept = format!("{} that {source} lacks", describe_files(&files)?);
-        print_way_back(&kept, &node_dir, &wal_dir, &config_file);
+        let commands = merge_commands(&files, &node_dir, (!wal.is_empty()).then_some(&wal_dir));
+        print_way_back(&kept, &node_dir, &wal_dir, &commands);
 
         move_entries(&files, &config.data_dir, &node_dir.join("files"))?;
         move_entries(&wal, &config.wal_dir, &wal_dir)?;
@@ -132,8 +133,9 @@ fn move_entries(
     Ok(())
 }
 
-/// Writes the configuration of the second node. It gets no old catalog, so it runs no tasks and sends nothing.
-fn write_config(node_dir: &Path, wal_dir: &Path) -> io::Result<PathBuf> {
+/// Writes the configuration of a second node, which scripts may use to serve the kept points. It gets no old catalog, so
+/// it runs no tasks and sends nothing.
+fn write_config(node_dir: &Path, wal_dir: &Path) -> io::Result<()> {
     // JSON's strings are TOML's too.
     let [data_dir, wal_dir, meta_dir] = [&node_dir.join("files"), wal_dir, &node_dir.join("meta")]
         .map(|path| serde_json::Value::from(path.to_string_lossy()));
@@ -142,23 +144,38 @@ fn write_config(node_dir: &Path, wal_dir: &Path) -> io::Result<PathBuf> {
          [storage]\ndata_dir = {data_dir}\nwal_dir = {wal_dir}\nmeta_dir = {meta_dir}\n"
     );
 
-    let path = node_dir.join("node.toml");
-    fs::write(&path, text).map(|()| path)
+    fs::write(node_dir.join("node.toml"), text)
 }
 
-fn print_way_back(kept: &str, node_dir: &Path, wal_dir: &Path, config_file: &Path) {
-    let config_file = shell_quote(&config_file.to_string_lossy());
+/// The merges that read the kept files and the WAL. They get no old catalog, which would hide the files that it lacks.
+fn merge_commands(files: &[PathBuf], node_dir: &Path, wal_dir: Option<&PathBuf>) -> Vec<String> {
+    let data_dir = node_dir.join("files");
+    let set_aside_count = files
+        .iter()
+        .filter(|path| is_set_aside(&path.to_string_lossy()))
+        .count();
+
+    let mut commands = Vec::new();
+    if files.len() > set_aside_count || wal_dir.is_some() {
+        let options: Vec<String> = [("from", Some(&data_dir)), ("wal-dir", wal_dir)]
+            .into_iter()
+            .filter_map(|(flag, path)| Some(shell_flag(flag, &path?.to_string_lossy())))
+            .collect();
+        commands.push(merge_command(&options.join(" ")));
+    }
+    if set_aside_count > 0 {
+        commands.push(set_aside_command(&data_dir));
+    }
+    commands
+}
+
+fn print_way_back(kept: &str, node_dir: &Path, wal_dir: &Path, commands: &[String]) {
     print(&format!(
-        "kept: {kept} in {}, and the WAL in {}. To get their points back, start this node, and \
-         serve them with a temporary one, which has no users:\n  \
-         hyperbytedb recover --from files --config {config_file}\n  \
-         hyperbytedb serve --config {config_file}\n\
-         In another terminal, copy each database to this node, by its address:\n  \
-         hyperbytedb export --url http://127.0.0.1:{SECOND_PORT} --db NAME --out NAME.lp\n  \
-         hyperbytedb import NAME.lp --db NAME_kept --url URL\n\
-         The copy has the first names of renamed databases and measurements, and may have deleted or outdated points. \
-         If it is right, import it again without --db. Then stop the temporary node, and remove the kept directories.\n",
+        "kept: {kept} in {}, and the WAL in {}. To get their points back, start this node, and run:\n  {}\n\
+         That lists the points which the node lacks, including deleted ones. If you want them, repeat it with --apply. \
+         Then remove the kept directories.\n",
         node_dir.display(),
         wal_dir.display(),
+        commands.join("\n  "),
     ));
 }

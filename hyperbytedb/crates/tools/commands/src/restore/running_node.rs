@@ -40,7 +40,8 @@ pub(super) fn restore_database(
     let connection = &command.connection;
     let new_name = command.name.as_deref();
     let name = new_name.unwrap_or(database);
-    check_name_available(&mut connection.session()?, name, "--as")?;
+    let options = "--merge to add the points that it lacks, or --as";
+    check_name_available(&mut connection.session()?, name, options)?;
 
     let backup_name = stored.name.clone();
     let outcome = write_database(&store, stored, database, new_name, connection);
@@ -94,8 +95,22 @@ pub(crate) fn write_database(
     for subscription in &source_database.subscriptions {
         warn_of_subscription(&subscription.name, database, &subscription.policy);
     }
-    for (stored_name, types) in &source_database.declared_types {
-        let measurement = source_database.measurement_names.current(stored_name);
+    warn_of_converted_fields(&source_database, |_| true);
+    for grant in grants {
+        warn(&format!("not restored: {grant}"));
+    }
+
+    check_rejected(rejected_count)
+}
+
+/// Warns of the fields that `ALTER FIELD` has converted, in the measurements for which `is_restored` returns true.
+pub(super) fn warn_of_converted_fields(database: &Database, is_restored: impl Fn(&str) -> bool) {
+    for (stored_name, types) in &database.declared_types {
+        let measurement = database.measurement_names.current(stored_name);
+        if !is_restored(measurement) {
+            continue;
+        }
+
         for (field, DeclaredType(declared)) in types {
             warn(&format!(
                 "field {field:?} of {measurement:?} was restored with its values converted to {declared}, as queries \
@@ -103,11 +118,6 @@ pub(crate) fn write_database(
             ));
         }
     }
-    for grant in grants {
-        warn(&format!("not restored: {grant}"));
-    }
-
-    check_rejected(rejected_count)
 }
 
 /// Writes the points of one policy of a backup to a policy that the node has.
@@ -194,7 +204,10 @@ pub(crate) fn label_bucket(
     Ok(())
 }
 
-fn label_buckets(database: &Database, connection: &Connection) -> Result<(), CommandError> {
+pub(super) fn label_buckets(
+    database: &Database,
+    connection: &Connection,
+) -> Result<(), CommandError> {
     let mut labelled: Vec<_> = database.buckets().collect();
     labelled.retain(|bucket| bucket.has_plain_name() || !bucket.description().is_empty());
     if labelled.is_empty() {

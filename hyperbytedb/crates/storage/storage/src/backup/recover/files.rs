@@ -22,7 +22,7 @@ use crate::orphans::name::{
 use crate::parquet::access::DataFiles;
 
 /// Keeps a start from taking a file for an orphan, and from advising another rebuild.
-const UNREADABLE_SUFFIX: &str = ".unreadable";
+pub(crate) const UNREADABLE_SUFFIX: &str = ".unreadable";
 
 /// See [`super::RecoveryReport`].
 #[derive(Default)]

@@ -103,7 +103,7 @@ fn rebuilt_catalog_without_databases_is_not_taken_for_lost() {
 }
 
 #[test]
-fn wal_that_returns_to_a_cluster_node_is_copied_for_a_second_node() {
+fn wal_that_returns_to_a_cluster_node_is_copied_for_a_merge() {
     let (directory, wal_id) = node_with_returned_wal();
     Engine::open(in_cluster(&directory))
         .unwrap()
@@ -185,7 +185,7 @@ fn kept_orphans_are_taken_in_unless_the_node_has_peers_or_their_column_has_anoth
 
     let error = recover(&in_cluster(&directory)).unwrap_err();
     assert!(
-        matches!(error, StorageError::OrphansNeedSecondNode { files: 2 }),
+        matches!(error, StorageError::OrphansNeedMerge { files: 2, .. }),
         "{error}"
     );
     let report = recover(&config(&directory)).unwrap();
