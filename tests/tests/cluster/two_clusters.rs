@@ -57,7 +57,7 @@ fn empty_nodes_found_no_cluster_beside_a_database_whose_replicator_hangs() {
 }
 
 #[test]
-fn cluster_of_rebuilt_nodes_yields_to_the_survivor_and_its_points_can_be_imported() {
+fn cluster_of_rebuilt_nodes_yields_to_the_survivor_and_its_points_can_be_merged() {
     let mut cluster = start_with_points(Cluster::new(3));
     let prometheus = Prometheus::with_alerts(&cluster);
     cluster.nodes[0].kill();
