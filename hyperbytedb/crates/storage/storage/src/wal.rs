@@ -11,6 +11,7 @@ pub use entry::{
     WriteOrigin, decode_entry, decode_header, decode_names, encode_entry, encode_marker,
     encode_rows, set_stamp, to_replicated,
 };
+pub use error::EntryDecodeError;
 pub use ring::EntryRing;
 pub use segments::{CatalogCheckpoint, Wal, WalSurvey};
 pub use watermarks::{WalWatermark, Watermark, Watermarks};

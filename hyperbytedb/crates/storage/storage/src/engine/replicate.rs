@@ -222,7 +222,7 @@ fn build_pending(
 
         let admitted = admit_replicated(state, copy, entry)?;
         // A dropped entry only needs a marker if no later entry covers its position.
-        if admitted.is_marker() {
+        if admitted.header.is_marker {
             dropped = Some(position);
         } else {
             last_position = position;

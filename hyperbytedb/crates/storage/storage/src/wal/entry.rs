@@ -118,6 +118,17 @@ pub struct EntryHeader {
 }
 
 impl EntryHeader {
+    /// The header of a marker for a position of another node's WAL, without its stamp.
+    #[must_use]
+    pub fn marker(origin: WalPosition) -> Self {
+        Self {
+            replicated: true,
+            is_marker: true,
+            origin,
+            ..Self::default()
+        }
+    }
+
     /// The version of the rows, unless each has its own.
     #[must_use]
     pub fn row_version(&self) -> Version {
@@ -223,12 +234,7 @@ pub fn to_replicated(entry: &[u8], origin: WalPosition) -> Option<Vec<u8>> {
 /// in `gap` never arrived.
 #[must_use]
 pub fn encode_marker(origin: WalPosition, gap: Option<WalGap>) -> Vec<u8> {
-    let header = EntryHeader {
-        is_marker: true,
-        origin,
-        ..EntryHeader::default()
-    };
-    let mut out = header_bytes(&header, FLAG_REPLICATED);
+    let mut out = header_bytes(&EntryHeader::marker(origin), FLAG_REPLICATED);
     push_names(&mut out, "", "");
     for number in gap.into_iter().flat_map(|gap| [gap.after, gap.through]) {
         out.extend_from_slice(&number.to_le_bytes());
@@ -542,7 +548,7 @@ mod tests {
         };
         for gap in [None, Some(gap)] {
             let decoded = decode_entry(&encode_marker(origin, gap)).unwrap();
-            assert!(decoded.header.is_marker && decoded.header.replicated);
+            assert_eq!(decoded.header, EntryHeader::marker(origin));
             assert_eq!((decoded.header.origin, decoded.gap), (origin, gap));
         }
     }

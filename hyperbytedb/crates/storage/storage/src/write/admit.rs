@@ -14,7 +14,10 @@ use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::file_records::read_with_exact_spans;
 use crate::state::{EngineState, TypeClaim};
-use crate::wal::{WalEntry, WalGap, WalPosition, WriteOrigin, encode_entry, encode_marker};
+use crate::wal::{
+    EntryDecodeError, EntryHeader, WalEntry, WalGap, WalPosition, WriteOrigin, decode_header,
+    encode_entry, encode_marker,
+};
 use crate::write::group_commit::PendingEntry;
 use crate::write::limits;
 use crate::write::prepare::{prepare, prepare_rows};
@@ -103,8 +106,10 @@ pub(crate) fn admit(
     let names = target.use_stored_names(&mut batch);
     let encode =
         |chunk: &Batch| encode_entry(names.database, names.policy, origin, target.migrated, chunk);
-    let prepare_entry = |(entry, chunk)| {
+    let prepare_entry = |(entry, chunk): (Vec<u8>, Batch)| {
         Ok(PendingEntry {
+            header: read_header(&entry)?,
+            gap: None,
             entry,
             origin,
             created,
@@ -160,6 +165,8 @@ pub(crate) fn admit_replicated(
                 };
                 let version = Some(entry.header.row_version());
                 PendingEntry {
+                    header: read_header(&bytes)?,
+                    gap: None,
                     entry: bytes,
                     origin,
                     created,
@@ -192,14 +199,27 @@ pub(crate) fn admit_rows(
         database: &entry.database,
         policy: &entry.policy,
     };
+    let header = read_header(&bytes)?;
     let rows = prepare_rows(state, names, entry.batch, versions, created)?;
     Ok((!rows.is_empty()).then_some(PendingEntry {
         entry: bytes,
+        header,
+        gap: None,
         origin,
         created,
         rows,
         claims: Vec::new(),
     }))
+}
+
+fn read_header(entry: &[u8]) -> Result<EntryHeader> {
+    decode_header(entry).ok_or_else(|| {
+        StorageError::io(
+            "cannot decode",
+            "a pending WAL entry",
+            EntryDecodeError::InvalidHeader,
+        )
+    })
 }
 
 /// A marker for a position of another node's WAL.
@@ -210,6 +230,8 @@ pub(crate) fn marker_entry(
 ) -> PendingEntry {
     PendingEntry {
         entry: encode_marker(position, gap),
+        header: EntryHeader::marker(position),
+        gap,
         origin: WriteOrigin::Replicated {
             node: position.node,
             version,

@@ -51,7 +51,7 @@ use crate::memtable::run::SortedRun;
 use crate::rows::{Rows, Versions};
 use crate::state::{Arrival, EnginePositions, EngineState, TypeClaim};
 use crate::table::Table;
-use crate::wal::{self, WriteOrigin};
+use crate::wal::{self, EntryHeader, WalGap, WriteOrigin};
 use crate::write::admit::{self, Admission};
 use crate::write::prepare::PreparedRows;
 use crate::write::target::WriteTarget;
@@ -81,6 +81,10 @@ pub(crate) struct CommitRequest {
 pub(crate) struct PendingEntry {
     /// The encoded entry, without its stamp if it originates from this node.
     pub entry: Vec<u8>,
+    /// The header of `entry`. It is decoded before the commit, because after the append it is too late to refuse the write.
+    pub header: EntryHeader,
+    /// For a marker: the positions of the other node's WAL that are permanently lost.
+    pub gap: Option<WalGap>,
     pub origin: WriteOrigin,
     /// The creation version of the policy that the entry was prepared for. Used to detect a re-created policy.
     pub created: Version,
@@ -100,13 +104,6 @@ pub struct WriteReport {
     pub position: u64,
     /// The stored points, if requested.
     pub stored: Option<Batch>,
-}
-
-impl PendingEntry {
-    /// Returns true for a marker of another node's WAL.
-    pub fn is_marker(&self) -> bool {
-        wal::decode_header(&self.entry).is_some_and(|header| header.is_marker)
-    }
 }
 
 impl CommitRequest {
@@ -286,16 +283,16 @@ fn stamp_all(
             WriteOrigin::Replicated { version, .. } => {
                 state.observe_remote_version(version);
                 // A copy of another node's entry keeps its stamp.
-                let header = wal::decode_header(&pending.entry).unwrap_or_default();
                 wal::EntryStamp {
                     version,
-                    ..header.stamp
+                    ..pending.header.stamp
                 }
             }
         };
         if matches!(pending.origin, WriteOrigin::Local | WriteOrigin::Imported) {
             last_local = position;
         }
+        pending.header.stamp = stamp;
         wal::set_stamp(&mut pending.entry, stamp);
     }
     last_local
@@ -304,9 +301,7 @@ fn stamp_all(
 /// Makes the rows of an appended entry visible, and records the entry for other nodes. Returns the tables that have
 /// runs to merge.
 fn publish(state: &EngineState, position: u64, pending: PendingEntry) -> Vec<Arc<Table>> {
-    let Some(header) = wal::decode_header(&pending.entry) else {
-        return Vec::new();
-    };
+    let header = pending.header;
     state
         .flush
         .last_version
@@ -321,18 +316,11 @@ fn publish(state: &EngineState, position: u64, pending: PendingEntry) -> Vec<Arc
     drop(pending.claims);
 
     if header.replicated {
-        let gap = if header.is_marker {
-            wal::decode_entry(&pending.entry)
-                .ok()
-                .and_then(|entry| entry.gap)
-        } else {
-            None
-        };
         state
             .replication
             .watermarks
             .lock()
-            .replay(header.origin, gap);
+            .replay(header.origin, pending.gap);
     } else if let Some(source) = &state.replication.source {
         source.ring.lock().push(position, pending.entry.into());
     }
@@ -461,7 +449,7 @@ fn apply_rows(
     state: &EngineState,
     table: &Arc<Table>,
     mut rows: Rows,
-    header: &wal::EntryHeader,
+    header: &EntryHeader,
 ) -> bool {
     if rows.versions == Versions::Uniform(Version::ZERO) {
         rows.versions = Versions::Uniform(header.row_version());
@@ -478,7 +466,7 @@ fn apply_rows(
     has_runs_to_merge
 }
 
-fn arrival(state: &EngineState, run: &SortedRun, header: &wal::EntryHeader) -> Arrival {
+fn arrival(state: &EngineState, run: &SortedRun, header: &EntryHeader) -> Arrival {
     let written_ns = if header.has_versions {
         // A repair also brings rows that this node already had, whose age says nothing.
         let settled_ns = state.replication.runs_settled_ns.load(Ordering::Relaxed);
