@@ -319,6 +319,14 @@ impl ResolvedTombstone {
         self.definition.fields().is_none() || self.columns.contains(&column)
     }
 
+    fn as_match(&self) -> Match<'_> {
+        Match {
+            tombstone: &self.definition,
+            series: self.matched_series(),
+            columns: &self.columns,
+        }
+    }
+
     /// The matching series, regardless of time.
     #[must_use]
     pub fn matched_series(&self) -> &SeriesSet {
@@ -506,12 +514,7 @@ impl Tombstones {
 
 impl TombstoneFilter for Tombstones {
     fn find_hidden(&self, rows: &Rows) -> Hidden {
-        let matches = self.iter().map(|resolved| Match {
-            tombstone: &resolved.definition,
-            series: resolved.matched_series(),
-            columns: &resolved.columns,
-        });
-        search::find_hidden(rows, matches)
+        search::find_hidden(rows, self.iter().map(|resolved| resolved.as_match()))
     }
 
     fn may_hide(&self) -> bool {

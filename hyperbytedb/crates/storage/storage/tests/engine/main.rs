@@ -17,6 +17,7 @@ mod compaction_failures;
 mod convergence;
 mod copied_directories;
 mod crash;
+mod deleted_types;
 mod deletes;
 mod digests_after_deletes;
 mod drops;

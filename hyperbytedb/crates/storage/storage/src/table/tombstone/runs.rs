@@ -1,15 +1,18 @@
 //! Finds out whether deletes have left a column any value in memory.
+//!
+//! The answer is exact, so a type whose last value is deleted stops counting at once. Otherwise it would refuse a sensor's
+//! correct points until the next flush, which in a home is hours away.
 
 use points::TimeSpan;
 
-use super::{DatabaseTombstone, Tombstones};
+use super::Tombstones;
+use super::search::{self, Match};
 use crate::catalog::record::SeriesPredicate;
 use crate::memtable::run::SortedRun;
 use crate::rows::ColumnId;
 
 impl Tombstones {
-    /// Returns true if a run has a value of a column in a time range that is not deleted. As for a file, only the deletes
-    /// of all series count, such as `DROP SHARD`.
+    /// Returns true if a run has a value of a column in a time range that is not deleted.
     #[must_use]
     pub fn leave_values(&self, run: &SortedRun, column: ColumnId, time: TimeSpan) -> bool {
         if !run.has_values(column, time) {
@@ -17,34 +20,28 @@ impl Tombstones {
         }
 
         let time = time.intersect(run.time_span());
-        let deletes: Vec<&DatabaseTombstone> = self
+        let deletes: Vec<Match<'_>> = self
             .iter()
             .filter(|resolved| resolved.applies_to_column(column) && resolved.applies_to_run(run))
-            .map(|resolved| resolved.definition.as_ref())
-            .filter(|delete| delete.tombstone.series == SeriesPredicate::All)
+            .map(|resolved| resolved.as_match())
             .collect();
         if deletes.is_empty() {
             return true;
         }
-        if deletes.iter().any(|delete| {
-            delete.hides_versions(run.versions()) && delete.tombstone.time_span().covers(time)
-        }) {
+
+        let hides_everything = |matched: &Match<'_>| {
+            let delete = matched.tombstone;
+            delete.tombstone.series == SeriesPredicate::All
+                && delete.hides_versions(run.versions())
+                && delete.tombstone.time_span().covers(time)
+        };
+        if deletes.iter().any(hides_everything) {
             return false;
         }
 
         // Runs merge with newer rows, so their bounds do not tell.
-        let rows = &run.rows;
-        rows.column(column).is_some_and(|column| {
-            let is_left = |row: usize| {
-                time.contains(rows.times[row])
-                    && !deletes.iter().any(|delete| {
-                        delete.hides_at(rows.times[row], rows.value_version(column, row))
-                    })
-            };
-            match column.values.sparse_rows() {
-                Some(present) => present.iter().any(|row| is_left(*row as usize)),
-                None => (0..rows.len()).any(|row| column.values.is_valid(row) && is_left(row)),
-            }
+        run.rows.column(column).is_some_and(|column| {
+            search::has_visible_value(&run.rows, column, time, deletes.into_iter())
         })
     }
 }

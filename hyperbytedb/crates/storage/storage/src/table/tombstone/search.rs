@@ -8,7 +8,7 @@ use points::TimeSpan;
 
 use super::DatabaseTombstone;
 use crate::rows::hidden::Hidden;
-use crate::rows::{ColumnId, Rows, Versions, push_range};
+use crate::rows::{Column, ColumnId, Rows, Versions, push_range};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 
@@ -99,6 +99,41 @@ pub fn find_hidden<'a>(rows: &Rows, matches: impl Iterator<Item = Match<'a>>) ->
         join_into(&mut hidden.rows, &mut hidden_rows);
     }
     hidden
+}
+
+/// Returns true if a column has a value within `time` that no tombstone hides. All `matches` must apply to that column.
+/// It stops at the first such value, which is usually the column's first.
+pub fn has_visible_value<'a>(
+    rows: &Rows,
+    column: &Column,
+    time: TimeSpan,
+    matches: impl Iterator<Item = Match<'a>>,
+) -> bool {
+    let index = TombstoneIndex::new(matches);
+    let mut current_series = None;
+    let mut deletes: Vec<&DatabaseTombstone> = Vec::new();
+
+    let mut is_visible = |row: usize| {
+        if !time.contains(rows.times[row]) {
+            return false;
+        }
+
+        let series = rows.series[row];
+        if current_series.replace(series) != Some(series) {
+            deletes.clear();
+            deletes.extend(index.select(series, time).map(|matched| matched.tombstone));
+        }
+
+        let version = rows.value_version(column, row);
+        !deletes
+            .iter()
+            .any(|delete| delete.hides_at(rows.times[row], version))
+    };
+
+    match column.values.sparse_rows() {
+        Some(present) => present.iter().any(|row| is_visible(*row as usize)),
+        None => (0..rows.len()).any(|row| column.values.is_valid(row) && is_visible(row)),
+    }
 }
 
 /// Adds those of the `covered` rows whose version the tombstone hides.
