@@ -121,3 +121,44 @@ fn removal_of_a_dropped_policy_is_named_by_the_plan_and_the_report() {
         migrate(step).assert(0, "removes the copy in \"d\".\"archive\"");
     }
 }
+
+#[test]
+fn subscribing_removes_neither_a_named_database_nor_a_policy_and_the_next_run_does() {
+    let influxdb = small_influxdb();
+    let old = influxdb.client();
+    let target = TargetNode::start();
+    let client = target.node.client();
+    let selection = ["--db=d", "--db=e"];
+    let run = || {
+        target.migrate_with(
+            "run",
+            old.url(),
+            &[&selection[..], &["--skip=users"]].concat(),
+        )
+    };
+    old.run("CREATE RETENTION POLICY archive ON e DURATION INF REPLICATION 1");
+    old.run("SELECT v INTO e.archive.m FROM d..m");
+    run().assert(0, "equal");
+    old.run("DROP DATABASE d; DROP RETENTION POLICY archive ON e");
+
+    let subscribe = [
+        "shadow",
+        "subscribe",
+        "--from",
+        old.url(),
+        "--to",
+        target.node.url(),
+    ];
+    tools::run(target.sandbox.command(&subscribe).args(selection));
+
+    assert_eq!(point_count(client, "d"), 1);
+    assert_eq!(client.rows("e", "SELECT v FROM archive.m").len(), 1);
+    assert_eq!(names(client, "SHOW DATABASES"), json!(["d", "e"]));
+
+    run().assert(0, "removes the copy in \"d\"");
+    assert_eq!(names(client, "SHOW DATABASES"), json!(["e"]));
+    assert_eq!(
+        names(client, "SHOW RETENTION POLICIES ON e"),
+        json!(["autogen"])
+    );
+}

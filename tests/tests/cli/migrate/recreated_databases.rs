@@ -108,7 +108,7 @@ fn only_a_shard_that_cannot_have_expired_in_its_own_policy_causes_the_refusal() 
     run(&influxdb, &target, &[]).assert(1, REFUSED);
 }
 
-/// Gives a database more shards than a step records.
+/// Gives a database all those shards that a step records because they are the newest.
 fn write_many_shards(influxdb: &InfluxDb, database: &str) {
     const WEEK_NS: i64 = 7 * 86_400 * 1_000_000_000;
     let lines: Vec<String> = (0..33)
@@ -118,7 +118,7 @@ fn write_many_shards(influxdb: &InfluxDb, database: &str) {
 }
 
 #[test]
-fn database_whose_only_recorded_shard_was_in_a_dropped_policy_is_still_the_same() {
+fn database_whose_newest_shard_was_in_a_dropped_policy_is_still_the_same() {
     let influxdb = small_influxdb();
     let old = influxdb.client();
     write_many_shards(&influxdb, "e");
@@ -132,4 +132,17 @@ fn database_whose_only_recorded_shard_was_in_a_dropped_policy_is_still_the_same(
 
     run(&influxdb, &target, &[]).assert(0, "equal");
     assert_eq!(point_count(target.node.client(), "d"), 2);
+}
+
+#[test]
+fn copy_is_guarded_although_another_database_has_all_the_newest_shards() {
+    let influxdb = small_influxdb();
+    write_many_shards(&influxdb, "e");
+    let target = TargetNode::start();
+    run(&influxdb, &target, &[]).assert(0, "equal");
+
+    recreate(&influxdb);
+
+    run(&influxdb, &target, &[]).assert(1, REFUSED);
+    assert_eq!(point_count(target.node.client(), "d"), 1);
 }

@@ -156,7 +156,11 @@ impl DatabasePlanner<'_> {
         for (name, options) in &self.source.policies {
             self.sync_policy(name, options, plan)?;
         }
-        self.drop_policies(None, plan);
+        // The node may have the last copy of a policy, and only a run announces what it removes.
+        if self.request.is_run {
+            self.drop_policies(None, plan);
+        }
+
         if plan.changes.len() == changes_before {
             self.sync_default_policy(plan);
             self.sync_subscriptions(plan);

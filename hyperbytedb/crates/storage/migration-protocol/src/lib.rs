@@ -39,7 +39,7 @@ pub struct SyncRequest {
     pub source_marks: BTreeSet<String>,
     /// The time of the source snapshot, in nanoseconds since 1970; `None` for a running server.
     pub as_of_ns: Option<i64>,
-    /// Whether points will be copied.
+    /// Whether points will be copied. Otherwise the databases of the request lose no policy.
     pub is_run: bool,
     /// Whether this is the run of `migrate finish`.
     #[serde(default)]

@@ -4,8 +4,9 @@
 //! earlier steps have recorded. Every sync records the shards of all databases, whatever it selects, so every sync is
 //! refused until the owner decides. The new shards are recorded only by a step that replaces the whole copy.
 //!
-//! A sync records only the server's newest shards, so a living database can lose all of its recorded ones, for example
-//! with a dropped policy. One of its older shards then shows that it is still the same.
+//! A sync records only some shards of each policy, and earlier releases recorded only the server's newest. So a living
+//! database can lose all of its recorded ones, for example with `DROP SHARD`. One of its older shards then shows that it
+//! is still the same.
 
 use std::collections::BTreeSet;
 

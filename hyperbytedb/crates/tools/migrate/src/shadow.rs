@@ -57,13 +57,13 @@ struct SubscribeCommand {
     /// URL at which InfluxDB reaches the node (default: --to)
     #[arg(long, value_parser = parse_database_url)]
     destination: Option<Url>,
-    /// Subscribe although a check has failed. This can delete points from the node.
+    /// Subscribe although a check has failed. This can make the next run delete points from the node.
     ///
     /// The command then continues even if the migration of a database is finished, if the open migration seems to come
     /// from another server, or if InfluxDB has dropped a migrated database and created it again.
     ///
-    /// In the last two cases, the node loses what it had migrated and this InfluxDB lacks: retention policies at once,
-    /// and other points with the next `migrate run` or `migrate finish`. Points that clients wrote to the node stay.
+    /// In the last two cases, the next `migrate run` or `migrate finish` removes what the node had migrated and this
+    /// InfluxDB lacks. Points that clients wrote to the node stay.
     #[arg(long)]
     force: bool,
 }
@@ -117,6 +117,7 @@ impl SubscribeCommand {
         request.is_run = false;
         request.is_forced = self.force;
         request.users = None;
+        keep_absent_databases(&mut request);
         let replaced = RecreatedDatabases::find(&source, &status).guard(
             &mut request,
             &selection,
@@ -171,6 +172,14 @@ impl SubscribeCommand {
         arguments::print_backup_and_run_commands(&self.migration);
         Ok(())
     }
+}
+
+/// Only a run removes a copy, which may be the last one. The scratch database of an interrupted attempt may go.
+fn keep_absent_databases(request: &mut SyncRequest) {
+    let copies = request
+        .removed_databases
+        .extract_if(.., |name| name != PROBE_DATABASE);
+    request.kept_databases.extend(copies);
 }
 
 /// The URL of a subscription. InfluxDB requires the port even if it is the default one, which `Url` leaves out.

@@ -6,7 +6,8 @@
 //! | `extent:DATABASE/ID/START/END/POLICY` | When that shard expires. Earlier releases did not record it. |
 //! | `released:DATABASE/ID/START` | The shard is gone, and its copy needs no protection any more. |
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use migration_protocol::DatabaseStatus;
 
@@ -15,6 +16,9 @@ use super::source::SourceShard;
 const SHARD: &str = "shard";
 const EXTENT: &str = "extent";
 const RELEASED: &str = "released";
+
+/// The number of the server's newest shards that each sync records.
+const NEWEST_SHARDS: usize = 32;
 
 /// A shard that an earlier step has seen.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,6 +44,35 @@ impl RecordedShard {
     pub fn release_mark(&self) -> String {
         format!("{RELEASED}:{}", self.key)
     }
+}
+
+/// The marks that a sync records: those of the server's newest shards, and of two shards of each policy.
+///
+/// One policy with hourly shards can have all the newest shards, and would leave the other databases unguarded. A
+/// policy's shard with the highest id is its newest. But after a backfill, that shard may be about to expire, and so
+/// would prove nothing. The shard that ends last is the last to expire.
+pub fn for_server(shards: &[SourceShard]) -> BTreeSet<String> {
+    let mut newest_first: Vec<&SourceShard> = shards.iter().collect();
+    newest_first.sort_by_key(|shard| Reverse(shard.id));
+
+    let mut policies: BTreeMap<(&str, &str), Vec<&SourceShard>> = BTreeMap::new();
+    for &shard in &newest_first {
+        policies
+            .entry((&shard.database, &shard.policy))
+            .or_default()
+            .push(shard);
+    }
+    let of_policies = policies.values().flat_map(|shards| {
+        let ends_last = shards.iter().max_by_key(|shard| (shard.end, shard.id));
+        shards.first().into_iter().chain(ends_last)
+    });
+
+    newest_first
+        .iter()
+        .take(NEWEST_SHARDS)
+        .chain(of_policies)
+        .flat_map(|shard| for_shard(shard))
+        .collect()
 }
 
 pub fn for_shard(shard: &SourceShard) -> [String; 2] {
@@ -99,6 +132,37 @@ pub fn withhold(marks: &mut BTreeSet<String>, database: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sync_records_the_newest_shards_and_each_policys_newest_and_last_ending_one() {
+        let shard = |database: &str, policy: &str, id, end| SourceShard {
+            index: 0,
+            database: database.to_string(),
+            policy: policy.to_string(),
+            id,
+            start: end - 1,
+            end,
+            bytes: 0,
+        };
+        let mut shards = vec![
+            shard("d", "year", 1, 90),
+            shard("d", "year", 2, 20),
+            shard("d", "year", 3, 10),
+            shard("d", "forever", 4, 5),
+        ];
+        shards.extend((10..50).map(|id| shard("busy", "hours", id, id as i64)));
+
+        let marks = for_server(&shards);
+        let ids = |database| -> Vec<u64> {
+            recorded_shards(&marks, database)
+                .iter()
+                .map(|shard| shard.id)
+                .collect()
+        };
+
+        assert_eq!(ids("d"), [1, 3, 4]);
+        assert_eq!(ids("busy"), Vec::from_iter(18..50));
+    }
 
     #[test]
     fn shards_are_found_by_their_whole_database_name_with_or_without_an_extent() {

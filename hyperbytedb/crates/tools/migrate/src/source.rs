@@ -26,8 +26,6 @@ use super::v2::{Places, V2Source, place_buckets};
 
 /// The optional prefix of a backup's path.
 const BACKUP_PREFIX: &str = "backup:";
-/// The number of recent shards used to identify a server.
-const IDENTITY_SHARDS: usize = 32;
 /// The beginning of the mark that records the address of a running server.
 const URL_MARK: &str = "url:";
 const MISSING_SHARD_HINT: &str = "add --missing-shards-are-empty if you know that it has no points";
@@ -333,17 +331,14 @@ impl MigrationSource {
 
     /// Identifiers by which the node recognises the server in a later run.
     pub fn identity_markers(&self) -> BTreeSet<String> {
-        let mut shards = self.shards();
-        shards.sort_by_key(|shard| std::cmp::Reverse(shard.id));
-        let shards = shards
-            .iter()
-            .take(IDENTITY_SHARDS)
-            .flat_map(shard_marks::for_shard);
         let server = match self {
             Self::Files(files) => format!("cluster:{}", files.dataset.schema.cluster_id),
             Self::Server(server) => format!("{URL_MARK}{}", server.redacted_url()),
         };
-        shards.chain([server]).collect()
+
+        let mut marks = shard_marks::for_server(&self.shards());
+        marks.insert(server);
+        marks
     }
 
     pub fn shards(&self) -> Vec<SourceShard> {
