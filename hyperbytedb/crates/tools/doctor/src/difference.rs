@@ -81,6 +81,12 @@ pub struct Difference {
     /// True if the new server only adds a tag or a column without any value.
     #[serde(skip)]
     pub adds_no_values: bool,
+    /// True if the statement's result has rows only on the old server.
+    #[serde(skip)]
+    pub lacks_all_rows: bool,
+    /// True for a missing series whose name and tags the new server has returned too, but fewer times.
+    #[serde(skip)]
+    pub is_repeated_series: bool,
 }
 
 impl Difference {
@@ -95,6 +101,8 @@ impl Difference {
             statement_index: 0,
             row_key: Value::Null,
             adds_no_values: false,
+            lacks_all_rows: false,
+            is_repeated_series: false,
         }
     }
 }

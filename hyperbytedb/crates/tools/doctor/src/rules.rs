@@ -56,6 +56,11 @@ pub fn rules() -> impl Iterator<Item = &'static HarmlessRule> {
 /// The first rule that explains a difference.
 #[must_use]
 pub fn explain(exchange: &Exchange, difference: &Difference) -> Option<&'static HarmlessRule> {
+    // A node that lacks the points answers in the same way, and a panel would be blank whatever the cause.
+    if difference.lacks_all_rows {
+        return None;
+    }
+
     rules().find(|rule| (rule.explains)(exchange, difference))
 }
 

@@ -21,13 +21,15 @@ pub struct TableContext {
     pub has_typed_numbers: bool,
     /// False if only series and columns are compared.
     pub compares_values: bool,
+    /// See [`Difference::lacks_all_rows`].
+    pub lacks_all_rows: bool,
 }
 
 impl TableContext {
     fn difference(&self, kind: DifferenceKind, path: &str, old: Value, new: Value) -> Difference {
-        let statement_index = self.statement_index;
         Difference {
-            statement_index,
+            statement_index: self.statement_index,
+            lacks_all_rows: self.lacks_all_rows,
             ..Difference::new(kind, path, old, new)
         }
     }
@@ -64,12 +66,15 @@ pub fn compare_series(
             .and_then(VecDeque::pop_front)
         else {
             let rows = format!("{} rows", series.values.len());
-            collector.add(context.difference(
-                DifferenceKind::MissingSeries,
-                &path,
-                rows.into(),
-                Value::Null,
-            ));
+            collector.add(Difference {
+                is_repeated_series: unmatched.contains_key(&series_key(series)),
+                ..context.difference(
+                    DifferenceKind::MissingSeries,
+                    &path,
+                    rows.into(),
+                    Value::Null,
+                )
+            });
             continue;
         };
         is_ordered &= index >= last_index;

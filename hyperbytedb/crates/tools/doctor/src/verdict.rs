@@ -275,6 +275,7 @@ fn compare_results(
             continue;
         }
 
+        let lacks_all_rows = has_rows(&old) && !has_rows(&new);
         let mut compare_member = |kind, member: &str, old: Value, new: Value| {
             if old != new {
                 let path = format!("{path}.{member}");
@@ -303,9 +304,14 @@ fn compare_results(
             statement_index: index,
             has_typed_numbers,
             compares_values: !collector.exchange.request.is_volatile,
+            lacks_all_rows,
         };
         table::compare_series(collector, &context, &old.series, &new.series);
     }
+}
+
+fn has_rows(result: &StatementResult) -> bool {
+    result.series.iter().any(|series| !series.values.is_empty())
 }
 
 /// Returns true for statements about the server itself, such as its running queries, shards or query plans.

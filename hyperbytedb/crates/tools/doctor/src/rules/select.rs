@@ -167,12 +167,11 @@ pub const RULES: &[HarmlessRule] = &[
         id: "integral-in-two-series",
         description: "InfluxDB may return the last bucket of integral() in a second series with the same tags.",
         explains: |exchange, difference| {
-            let is_expected_kind = matches!(
-                difference.kind,
-                DifferenceKind::MissingSeries
-                    | DifferenceKind::ExtraRow
-                    | DifferenceKind::SeriesOrder
-            );
+            let is_expected_kind = difference.is_repeated_series
+                || matches!(
+                    difference.kind,
+                    DifferenceKind::ExtraRow | DifferenceKind::SeriesOrder
+                );
             is_expected_kind && calls_any(exchange, difference, &["integral"])
         },
     },

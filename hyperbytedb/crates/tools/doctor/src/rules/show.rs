@@ -64,7 +64,7 @@ pub const RULES: &[HarmlessRule] = &[
         description: "InfluxDB estimates the number of series, and 1.6 names the column differently.",
         explains: |exchange, difference| match statement(exchange, difference) {
             Some(Statement::ShowSeriesCardinality(show)) => {
-                !show.exact && difference.kind != DifferenceKind::Error
+                !show.exact && difference.kind != DifferenceKind::Error && difference.new != 0
             }
             _ => false,
         },
@@ -74,7 +74,7 @@ pub const RULES: &[HarmlessRule] = &[
         description: "InfluxDB 1.6 counts a series once for each shard.",
         explains: |exchange, difference| match statement(exchange, difference) {
             Some(Statement::ShowSeriesCardinality(show)) => {
-                show.exact && is_new_smaller(difference)
+                show.exact && is_new_smaller(difference) && difference.new != 0
             }
             _ => false,
         },

@@ -302,3 +302,67 @@ proptest! {
         let _verdict = compare_query("SELECT v FROM m", &old, &new);
     }
 }
+
+#[test]
+fn no_rule_excuses_a_result_that_is_empty_only_on_the_new_server() {
+    let old = points_reply(&["time", "v"], json!([[1, 1.5]]));
+    let without_series = reply(200, &json!({ "results": [{ "statement_id": 0 }] }));
+    let without_rows = points_reply(&["time", "v"], json!([]));
+
+    for statement in [
+        "SELECT integral(v) FROM m GROUP BY *",
+        "SELECT v FROM m GROUP BY * SLIMIT 1",
+        "SELECT v FROM m GROUP BY * OFFSET 1",
+        "SELECT v FROM m GROUP BY h, h LIMIT 1 OFFSET 1",
+        "SELECT v FROM m LIMIT 1",
+        "SELECT distinct(v) FROM m ORDER BY time DESC",
+        "SELECT count_hll(sum_hll(v)) FROM m",
+        "SELECT sum(v) FROM (SELECT last(v) AS v FROM m GROUP BY time(1m), h fill(0))",
+        "SHOW SERIES CARDINALITY FROM m",
+        "SHOW TAG VALUES FROM year.m WITH KEY = h",
+        "SHOW TAG VALUES WITH KEY = h WHERE time > 0",
+    ] {
+        for new in [&without_series, &without_rows] {
+            assert!(!differences(statement, &old, new).is_empty(), "{statement}");
+        }
+    }
+}
+
+#[test]
+fn cardinality_of_zero_only_on_the_new_server_is_not_excused() {
+    let count = |count: u64| points_reply(&["count"], json!([[count]]));
+
+    for statement in ["SHOW SERIES CARDINALITY", "SHOW SERIES EXACT CARDINALITY"] {
+        assert!(
+            matching_rule(statement, &count(4), &count(2)).is_some(),
+            "{statement}"
+        );
+        assert_eq!(
+            differences(statement, &count(4), &count(0)).len(),
+            1,
+            "{statement}"
+        );
+    }
+}
+
+#[test]
+fn missing_series_of_an_integral_is_excused_only_if_influxdb_has_repeated_its_tags() {
+    let statement = "SELECT integral(v) FROM m GROUP BY time(1m), *";
+    let series = |host: &str, values: Value| json!({ "name": "m", "tags": { "h": host }, "columns": ["time", "integral"], "values": values });
+    let old_with_second = |host| {
+        series_reply(json!([
+            series("a", json!([[1, 1.5]])),
+            series(host, json!([[2, 2.5]]))
+        ]))
+    };
+    let new = series_reply(json!([series("a", json!([[1, 1.5], [2, 2.5]]))]));
+
+    assert_eq!(
+        matching_rule(statement, &old_with_second("a"), &new),
+        Some("integral-in-two-series")
+    );
+    assert_eq!(
+        differences(statement, &old_with_second("b"), &new)[0].0,
+        DifferenceKind::MissingSeries
+    );
+}
