@@ -6,7 +6,7 @@ use influxql::ast::{DataType, Expr, Fill};
 
 use super::fill::{fill_nulls, replace_nulls};
 use super::source::{self, RowRequest, ScanContext};
-use super::{SelectScope, references};
+use super::{SelectScope, intersect_time, references};
 use crate::blocks::{Block, BlockStream, GroupKey, slice_blocks};
 use crate::error::QueryError;
 use crate::expression::Expression;
@@ -51,11 +51,15 @@ pub(super) fn run_raw<'a>(
         .iter()
         .map(|column| column.data_type)
         .collect();
+    // These rows are only passed on, so a subquery must keep as many for them as it would for the outer statement.
+    let kept_times = scope.outer_time.map_or(scope.time, |outer| {
+        intersect_time(select, outer, scans.context)
+    });
     let request = RowRequest {
         columns: requested_columns.into_vec(),
         dimensions: scope.dimensions.clone(),
         time: scope.time,
-        kept_times: scope.time,
+        kept_times,
         ascending: scope.ascending,
         limit: if tables_only { max_rows } else { None },
         interval: scope.interval,

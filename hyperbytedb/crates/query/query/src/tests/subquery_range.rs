@@ -91,6 +91,41 @@ fn outer_transformation_gets_the_whole_previous_bucket_if_the_range_begins_insid
 }
 
 #[test]
+fn subqueries_that_only_pass_rows_on_do_not_change_an_outer_transformation() {
+    let changes = "(SELECT difference(v) AS x FROM m)";
+    let filtered = format!("(SELECT x FROM {changes} WHERE x < 1000)");
+
+    for source in [&filtered, &format!("(SELECT * FROM {filtered})")] {
+        let select = format!("SELECT difference(sum(x)) FROM {source}");
+        assert_rows(
+            &format!("{select} WHERE time >= 25s AND time < 40s GROUP BY time(10s)"),
+            "[[20,8],[30,8]]",
+        );
+        assert_rows(
+            &format!(
+                "{select} WHERE time >= 20s AND time < 35s GROUP BY time(10s) ORDER BY time DESC"
+            ),
+            "[[30,8],[20,8]]",
+        );
+        assert_rows(
+            &format!(
+                "SELECT sum(x) FROM {source} WHERE time >= 25s AND time < 40s GROUP BY time(10s)"
+            ),
+            "[[20,9],[30,24]]",
+        );
+    }
+}
+
+#[test]
+fn range_of_a_filtering_subquery_still_limits_the_previous_bucket() {
+    assert_rows(
+        "SELECT difference(sum(x)) FROM (SELECT x FROM (SELECT difference(v) AS x FROM m) WHERE time >= 15s) \
+         WHERE time >= 25s AND time < 40s GROUP BY time(10s)",
+        "[[20,11],[30,8]]",
+    );
+}
+
+#[test]
 fn other_subqueries_still_look_before_the_range() {
     assert_rows(
         &format!(
