@@ -66,7 +66,8 @@ impl LargeFile {
     }
 }
 
-/// A proxy in front of a service. It records requests, and can fail parts or list uploads only by their exact key.
+/// A proxy in front of a service. It records requests, refuses writes without a length, and can fail parts or list
+/// uploads only by their exact key.
 struct UploadProxy {
     proxy: HttpFaultProxy,
     state: Arc<UploadProxyState>,
@@ -94,7 +95,14 @@ impl UploadProxyState {
         self.requests.lock().unwrap().push(request);
         let is_part = line.contains("partnumber=");
         let is_listing = line.starts_with("get") && line.contains("?uploads");
-        if is_part && self.rejects_next_part.swap(false, Ordering::SeqCst) {
+        let has_length = head.to_lowercase().contains("\ncontent-length:");
+        if (line.starts_with("put") || line.starts_with("post")) && !has_length {
+            // Some services are that strict.
+            Some((
+                "411 Length Required",
+                "<Error><Code>MissingContentLength</Code></Error>",
+            ))
+        } else if is_part && self.rejects_next_part.swap(false, Ordering::SeqCst) {
             let error = "<Error><Code>InvalidRequest</Code><Message>Checksum Type mismatch</Message></Error>";
             Some(("400 Bad Request", error))
         } else if line.contains("partnumber=2") && self.fails_parts.load(Ordering::SeqCst) {
@@ -142,6 +150,22 @@ impl UploadProxy {
         let is_selected = |request: &&String| request.starts_with(method) && request.contains(text);
         requests.iter().filter(is_selected).cloned().collect()
     }
+}
+
+#[test]
+fn service_that_requires_a_length_accepts_an_upload_in_parts_and_a_copy() {
+    let service = S3Service::s3s();
+    let proxy = UploadProxy::start(&service);
+    let file = LargeFile::new();
+    let path = file.write(&file.content);
+
+    block_on(async {
+        let bucket = proxy.bucket(&service, false).await;
+        bucket.put_file("large", &path, file.bytes()).await.unwrap();
+        bucket.copy("large", "copy", file.bytes()).await.unwrap();
+
+        assert!(bucket.get("copy").await.unwrap().unwrap() == file.content);
+    });
 }
 
 /// A retry must resume the upload, because on a bad connection a large file may never get through in one attempt.

@@ -6,6 +6,7 @@
 use std::path::Path;
 use std::time::Duration;
 
+use aws_sdk_s3::config::http::HttpRequest;
 use aws_sdk_s3::config::timeout::TimeoutConfig;
 use aws_sdk_s3::error::ProvideErrorMetadata;
 use aws_sdk_s3::operation::put_object::builders::PutObjectFluentBuilder;
@@ -46,6 +47,11 @@ struct MultipartUpload {
     id: String,
     /// The completed parts, by number.
     parts: Vec<CompletedPart>,
+}
+
+/// The SDK sends no length with a `PUT` or `POST` that has no body, and some services answer that with 411.
+fn declare_empty_body(request: &mut HttpRequest) {
+    request.headers_mut().insert("content-length", "0");
 }
 
 impl Bucket {
@@ -94,6 +100,7 @@ impl Bucket {
                 .set_server_side_encryption(self.encryption.clone())
                 .set_ssekms_key_id(self.kms_key_id.clone())
                 .customize()
+                .mutate_request(declare_empty_body)
                 .config_override(self.timeout_for_size(bytes))
                 .send()
                 .await
@@ -194,13 +201,20 @@ impl Bucket {
     }
 
     async fn start_upload(&self, key: &str) -> Result<MultipartUpload> {
-        let request = self.client.create_multipart_upload().bucket(&self.bucket);
-        let request = request
+        let response = self
+            .client
+            .create_multipart_upload()
+            .bucket(&self.bucket)
+            .key(self.full_key(key))
             .set_checksum_algorithm(self.part_checksum.clone())
             .set_server_side_encryption(self.encryption.clone())
-            .set_ssekms_key_id(self.kms_key_id.clone());
-        let response = request.key(self.full_key(key)).send().await;
-        let response = response.map_err(|error| self.request_error("write", key, error))?;
+            .set_ssekms_key_id(self.kms_key_id.clone())
+            .customize()
+            .mutate_request(declare_empty_body)
+            .send()
+            .await
+            .map_err(|error| self.request_error("write", key, error))?;
+
         Ok(MultipartUpload {
             id: response.upload_id.unwrap_or_default(),
             parts: Vec::new(),
