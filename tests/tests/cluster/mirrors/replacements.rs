@@ -236,3 +236,48 @@ fn member_whose_new_disk_is_smaller_than_the_data_finishes_its_sync_as_root() {
     }
     cluster.nodes[2].kill();
 }
+
+#[test]
+fn mirror_of_a_member_in_its_initial_sync_is_recovered_only_with_consent_until_the_sync_ends() {
+    let service = S3Service::s3s();
+    let bucket = MirrorObjects::new(&service, 3);
+    let mut cluster = start_with_points(cluster_with_one_mirror(&service));
+    wait_for_delivery(&service, &cluster);
+    let old_files = bucket.data_files();
+
+    // A node that takes its disk for full stores no point, so its sync lasts.
+    let node = &mut cluster.nodes[2];
+    node.wipe();
+    node.sandbox
+        .set("storage", "disk_min_free_mb", "1000000000");
+    node.start();
+    wait::until("the manifest is marked", TIMEOUT, || {
+        (bucket.manifest()["is_in_initial_sync"] == true).then_some(())
+    });
+    node.database.take().unwrap().stop();
+
+    let recover = |options: &[&str]| {
+        let mut spare = Sandbox::new().with("cluster", "node_id", "3");
+        MirrorObjects::configure(&service, &mut spare);
+        spare.run_with_config(&[&["recover", "--from", "s3"], options].concat())
+    };
+    let (is_recovered, refusal) = recover(&[]);
+    assert!(!is_recovered, "{refusal}");
+    assert_mentions(&refusal, "another member's mirror");
+    assert_mentions(&refusal, "--skip-missing --config");
+    let (is_recovered, warning) = recover(&["--skip-missing"]);
+    assert!(is_recovered, "{warning}");
+    assert_mentions(&warning, "any table may lack points");
+    assert_eq!(bucket.data_files(), old_files);
+
+    node.sandbox.unset("storage", "disk_min_free_mb");
+    node.start_database();
+    wait::until("the mark is gone", TIMEOUT, || {
+        let manifest = bucket.manifest();
+        (manifest.is_object() && manifest["is_in_initial_sync"].is_null()).then_some(())
+    });
+    assert!(
+        !bucket.manifest_files().is_empty(),
+        "the fetched points are still in memory"
+    );
+}

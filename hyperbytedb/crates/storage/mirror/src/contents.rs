@@ -216,6 +216,7 @@ mod tests {
             last_runs: Vec::new(),
             migration: None,
             organization: storage::Organization::default(),
+            is_in_initial_sync: false,
             tables: vec![ManifestTable {
                 name: TableName {
                     database: "d".into(),

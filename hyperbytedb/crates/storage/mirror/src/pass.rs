@@ -471,6 +471,7 @@ fn hash_manifest(manifest: &Manifest) -> serde_json::Result<u64> {
         &organization,
         &manifest.tombstones,
         &manifest.tables,
+        manifest.is_in_initial_sync,
     );
     let mut hasher = DefaultHasher::new();
     hasher.write(&serde_json::to_vec(&hashed_parts)?);
@@ -480,6 +481,19 @@ fn hash_manifest(manifest: &Manifest) -> serde_json::Result<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn end_of_the_initial_sync_changes_the_hash_of_an_otherwise_equal_manifest() {
+        let hash = |is_in_initial_sync: bool| {
+            let manifest = serde_json::from_value(serde_json::json!({
+                "format": 1, "taken_ns": 0, "version": 1, "databases": [], "users": [], "tombstones": [], "tables": [],
+                "is_in_initial_sync": is_in_initial_sync,
+            }));
+            hash_manifest(&manifest.unwrap()).unwrap()
+        };
+
+        assert_ne!(hash(true), hash(false));
+    }
 
     #[test]
     fn listing_is_due_after_a_day_and_in_another_tenure() {

@@ -33,6 +33,10 @@ pub struct Recovery {
     pub manifest: Manifest,
     /// The paths of the manifest's files whose objects are missing or have another length.
     pub missing: HashSet<String>,
+    /// The number of data files in the bucket that the manifest does not list. A recovered node deletes them.
+    pub unlisted_count: usize,
+    /// Where the mirror is.
+    pub location: String,
     owner: Option<Owner>,
 }
 
@@ -130,9 +134,17 @@ impl MirroredNode {
             .filter(|file| file_sizes.get(&file.path) != Some(&file.bytes))
             .map(|file| file.path.clone())
             .collect();
+        let listed: HashSet<&String> = manifest.files().map(|file| &file.path).collect();
+        let unlisted_count = file_sizes
+            .keys()
+            .filter(|path| !listed.contains(path))
+            .count();
+
         Ok(Recovery {
             manifest,
             missing,
+            unlisted_count,
+            location: bucket.location(""),
             owner,
         })
     }

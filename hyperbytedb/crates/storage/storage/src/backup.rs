@@ -76,6 +76,9 @@ pub struct Manifest {
     pub migration: Option<Migration>,
     #[serde(default, skip_serializing_if = "Organization::is_unused")]
     pub organization: Organization,
+    /// Set if the node was in its initial sync, so that any table may lack points. Earlier releases ignore it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_initial_sync: bool,
 }
 
 /// A measurement in a policy.
@@ -232,6 +235,9 @@ impl Engine {
         let state = &self.state;
         let lineage = state.catalog.lineage()?;
         let _positions = state.positions.lock();
+        let is_in_initial_sync = self
+            .member_facts()
+            .is_some_and(|member| member.is_in_initial_sync);
         let schema = state.schema.read();
         if let Some(name) = database {
             schema.database(name)?;
@@ -285,6 +291,7 @@ impl Engine {
             databases,
             last_runs: last_runs(&schema, is_selected),
             tables,
+            is_in_initial_sync,
         };
 
         Ok(Backup {

@@ -285,6 +285,7 @@ fn infer_manifest(
         last_runs: Vec::new(),
         migration: None,
         tables,
+        is_in_initial_sync: false,
     }
 }
 

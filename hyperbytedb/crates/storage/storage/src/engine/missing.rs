@@ -60,6 +60,15 @@ impl Engine {
     /// When the catalog cannot be written.
     pub fn finish_syncing(&self, round: u64) -> Result<()> {
         self.set_aside_untrusted()?;
+
+        // From now on the S3 mirror counts as complete, so the fetched points must not wait in memory. A node that
+        // cannot flush still has them, and must be able to serve.
+        if self.state.data_files.remote().is_some()
+            && let Err(error) = self.flush()
+        {
+            tracing::warn!(%error, "the S3 mirror lacks the last points of the initial sync until a flush succeeds");
+        }
+
         self.update_missing(|missing| missing.anywhere &= round != self.syncing_round())
     }
 

@@ -33,11 +33,22 @@ const CANNOT_REJOIN: &str = "warning: the recovered node cannot rejoin its clust
     lost all its disks\" in docs/cluster-damage.md. If its cluster still runs, do not start this node, but empty its directories \
     first";
 
+const INCOMPLETE_MIRROR: &str = "warning: the bucket's owner was still copying its peers, so any table may lack points. \
+    If another member has a complete mirror, recover from that one instead";
+
 /// What a recovery may give up.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RecoveryOptions {
     pub force: bool,
     pub skip_missing: bool,
+}
+
+impl RecoveryOptions {
+    /// The same command with `--skip-missing`, in backticks.
+    fn command_that_skips(self) -> String {
+        let force = if self.force { " --force" } else { "" };
+        recover_command(&format!("--from s3 --skip-missing{force}"))
+    }
 }
 
 pub(super) fn recover_from_bucket(
@@ -64,6 +75,7 @@ pub(super) fn recover_from_bucket(
         ));
     };
     let mut recovery = runtime.block_on(remote.prepare_recovery(on_wait))?;
+    check_sync_has_ended(&recovery, options)?;
     check_may_skip(&recovery.manifest, &recovery.missing, options)?;
     let senders = task_script::deactivate_senders(&mut recovery.manifest.organization);
     let manifest = &recovery.manifest;
@@ -80,6 +92,9 @@ pub(super) fn recover_from_bucket(
     replaced.pass_on_lineage(&engine_config)?;
 
     warn_of_owner(&recovery);
+    if manifest.is_in_initial_sync {
+        warn(INCOMPLETE_MIRROR);
+    }
     if is_member {
         warn(CANNOT_REJOIN);
     }
@@ -156,6 +171,26 @@ impl Drop for Staging {
     }
 }
 
+/// A member in its initial sync lists only the files that it has so far. Its predecessor's files are still in the bucket,
+/// and are the last copy of their points if the peers are lost.
+fn check_sync_has_ended(recovery: &Recovery, options: RecoveryOptions) -> Result<(), CommandError> {
+    if !recovery.manifest.is_in_initial_sync || recovery.unlisted_count == 0 || options.skip_missing
+    {
+        return Ok(());
+    }
+
+    let location = &recovery.location;
+    Err(format!(
+        "{location} is incomplete, because its owner was still copying its peers. It also has {} that its manifest \
+         does not list, perhaps with the points that it lacks. Nothing was changed. Recover from another member's \
+         mirror if there is one. Otherwise copy the folder {location} to a safe place first, because {} makes the \
+         node delete the unlisted files. See \"A cluster has lost all its disks\" in docs/cluster-damage.md",
+        format_count(recovery.unlisted_count as u64, "data file"),
+        options.command_that_skips()
+    )
+    .into())
+}
+
 /// A half-copied bucket looks like one that has lost objects, so only the operator can decide to go on.
 fn check_may_skip(
     manifest: &Manifest,
@@ -177,14 +212,13 @@ fn check_may_skip(
         names.push(format!("and {} more", tables.len() - names.len()));
     }
 
-    let force = if options.force { " --force" } else { "" };
     Err(format!(
         "missing or corrupt in the bucket: {} of {}. Nothing was changed. If the bucket is a copy, complete it and try \
          again. Otherwise {} recovers everything else; queries that need those files then fail until you put them back \
          or drop their points",
         format_count(skipped.len() as u64, "file"),
         names.join(", "),
-        recover_command(&format!("--from s3 --skip-missing{force}"))
+        options.command_that_skips()
     )
     .into())
 }
