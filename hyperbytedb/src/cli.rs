@@ -2,6 +2,7 @@
 //! [`import`] and [`migrate`].
 
 mod aliases;
+mod config_source;
 mod defaults;
 mod serve;
 
@@ -264,15 +265,26 @@ fn run_subcommand() -> ExitCode {
 
     match arguments.command {
         Some(Command::Config { subcommand }) => match subcommand {
-            ConfigCommand::Check { offline } => check_config(config, &loaded.warnings, offline),
+            ConfigCommand::Check { offline } => {
+                config_source::name_files(&loaded);
+                check_config(config, &loaded.warnings, offline)
+            }
             ConfigCommand::Show { changed: true } => print_toml(config.changed_to_toml()),
             _ => print_toml(config.to_toml()),
         },
         Some(Command::MigrateVolume(command)) => command.run(config),
         Some(Command::Health(health)) => health::run(&health, config, arguments.config.as_deref()),
         Some(Command::Inspect(inspect)) => inspect::run(&inspect, config),
-        Some(Command::Restore(restore)) => restore::run(&restore, config),
-        Some(Command::Recover(recover)) => restore::run_recover(&recover, config),
+        Some(Command::Restore(restore)) => {
+            if restore.fills_directories() {
+                config_source::advise_packaged_file(&loaded);
+            }
+            restore::run(&restore, config)
+        }
+        Some(Command::Recover(recover)) => {
+            config_source::advise_packaged_file(&loaded);
+            restore::run_recover(&recover, config)
+        }
         Some(Command::ResetPassword(command)) => {
             password::run_reset(&command, config, auth::hash_password)
         }

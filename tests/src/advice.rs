@@ -19,10 +19,18 @@ pub fn find<'a>(message: &'a str, start: &str) -> &'a str {
 /// Pastes that text into a shell, in another directory than the node's. The command must succeed.
 #[track_caller]
 pub fn follow(message: &str, start: &str) {
-    let script = format!(
-        "hyperbytedb() {{ \"$0\" \"$@\"; }}\n{}",
-        find(message, start)
-    );
+    paste(find(message, start), &[]);
+}
+
+/// As [`follow`], for commands that talk to the node at `url`.
+#[track_caller]
+pub fn follow_against(message: &str, start: &str, url: &str) {
+    paste(find(message, start), &[("HYPERBYTEDB_URL", url)]);
+}
+
+#[track_caller]
+fn paste(text: &str, variables: &[(&str, &str)]) {
+    let script = format!("hyperbytedb() {{ \"$0\" \"$@\"; }}\n{text}");
     let elsewhere = tempfile::tempdir().expect("a temporary directory");
 
     tools::run(
@@ -30,6 +38,7 @@ pub fn follow(message: &str, start: &str) {
             .args(["-ec", &script])
             .arg(binary::hyperbytedb())
             .env("XDG_CONFIG_HOME", elsewhere.path())
+            .envs(variables.iter().copied())
             .current_dir(elsewhere.path()),
     );
 }

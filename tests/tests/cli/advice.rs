@@ -45,8 +45,11 @@ fn files_tells_a_misspelt_measurement_from_one_without_files() {
         1,
         "no measurement \"wether\"",
     );
-    assert_failure(&mut files("weather", "duckdb"), 1, "no files yet");
+    let refusal = assert_failure(&mut files("weather", "duckdb"), 1, "no files yet");
     assert!(files("weather", "json").output().unwrap().stderr.is_empty());
+
+    advice::follow_against(&refusal, "hyperbytedb compact", node.url());
+    tools::run(&mut files("weather", "duckdb"));
 }
 
 #[test]
@@ -155,4 +158,89 @@ fn advice_for_a_rename_onto_a_taken_name_merges_all_series_in_all_policies() {
     let counts = ["autogen", "\"a year\""]
         .map(|policy| client.rows("d", &format!("SELECT v FROM {policy}.m")).len());
     assert_eq!(counts, [3, 2], "{refusal}");
+}
+
+#[test]
+fn advice_for_a_rename_onto_a_taken_name_keeps_all_types_of_a_field_whatever_the_names() {
+    const LATER_NS: i64 = 1_700_000_000_000_000_000;
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+
+    for (from, to) in [
+        ("old", "new"),
+        ("CREATE", "m"),
+        ("kW/h [a.*], $x", "it's a/b & $(c)"),
+    ] {
+        let [old, new] = [from, to].map(|name| name.replace(',', "\\,").replace(' ', "\\ "));
+        client.write(
+            "d",
+            &format!("{old},h=a v=\"on\" 1\n{old} v=1 {LATER_NS}\n{new} w=1 2"),
+        );
+
+        let refusal =
+            client.query_error("d", &format!("ALTER MEASUREMENT {from:?} RENAME TO {to:?}"));
+        advice::follow_against(&refusal, "hyperbytedb export", node.url());
+
+        let counts = ["v::string", "v::float", "w"].map(|field| {
+            client
+                .rows("d", &format!("SELECT {field} FROM {to:?}"))
+                .len()
+        });
+        assert_eq!(counts, [1, 1, 1], "{refusal}");
+    }
+}
+
+/// Gives the commands an `/etc` of their own, which has the packages' configuration file if `has_packaged_file`.
+fn sandbox_with_own_etc(has_packaged_file: bool) -> Sandbox {
+    let mut preparation = "mount -t tmpfs tmpfs /etc".to_string();
+    if has_packaged_file {
+        preparation += "; mkdir /etc/hyperbytedb; echo 'never read' >/etc/hyperbytedb/node.toml";
+    }
+
+    let mut sandbox = Sandbox::new();
+    sandbox.unshare("--mount", &preparation);
+    sandbox
+}
+
+#[test]
+fn config_check_names_its_file_or_says_that_it_has_read_none_in_namespace() {
+    let sandbox = sandbox_with_own_etc(false);
+    let check = || sandbox.command(&["config", "check", "--offline"]);
+
+    assert_eq!(
+        check().output().unwrap().stdout,
+        b"the configuration is valid\n"
+    );
+    let note = assert_failure(&mut check(), 0, "no file was read");
+    assert!(!note.contains("--config"), "{note}");
+
+    let file = sandbox.write_config();
+    assert_failure(
+        check().arg("--config").arg(&file),
+        0,
+        file.to_str().unwrap(),
+    );
+}
+
+#[test]
+fn commands_advise_the_packaged_file_only_if_it_exists_and_none_was_read_in_namespace() {
+    const ADVICE: &str = "add --config /etc/hyperbytedb/node.toml";
+    let commands: [(&[&str], i32); 3] = [
+        (&["config", "check", "--offline"], 0),
+        (&["restore", "--from", "backups"], 1),
+        (&["recover", "--from", "files"], 1),
+    ];
+
+    for has_packaged_file in [true, false] {
+        let sandbox = sandbox_with_own_etc(has_packaged_file);
+        for (arguments, status) in commands {
+            let errors = assert_failure(&mut sandbox.command(arguments), status, "");
+            assert_eq!(errors.contains(ADVICE), has_packaged_file, "{errors}");
+
+            let (_, output) = sandbox.run_with_config(arguments);
+            assert!(!output.contains(ADVICE), "{output}");
+        }
+    }
 }

@@ -67,20 +67,22 @@ pub struct LoadedConfig {
 }
 
 impl LoadedConfig {
+    /// The absolute paths of the files that were read, joined by "and"; `None` if there was none.
+    #[must_use]
+    pub fn file_names(&self) -> Option<String> {
+        let absolute = |path: &PathBuf| {
+            let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
+            absolute.display().to_string()
+        };
+        let files: Vec<String> = self.files.iter().map(absolute).collect();
+        (!files.is_empty()).then(|| files.join(" and "))
+    }
+
     /// One line that says which files, directories, authentication and TLS are in use. `directories` describes
     /// the directories.
     #[must_use]
     pub fn summary(&self, directories: &str) -> String {
-        let absolute = |path: &Path| {
-            let absolute = std::path::absolute(path).unwrap_or_else(|_| path.into());
-            absolute.display().to_string()
-        };
-        let files: Vec<String> = self.files.iter().map(|path| absolute(path)).collect();
-        let files = if files.is_empty() {
-            "no file".to_string()
-        } else {
-            files.join(" and ")
-        };
+        let files = self.file_names().unwrap_or_else(|| "no file".to_string());
         let config = &self.config;
         let [auth, tls] = [config.auth.enabled, config.server.tls_enabled]
             .map(|is_on| if is_on { "on" } else { "off" });

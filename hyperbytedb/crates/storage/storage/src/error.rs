@@ -75,7 +75,8 @@ pub enum StorageError {
     QueryChanged,
     #[error(
         "database {database:?} has reached the limit of {limit} measurement renames: copy the points instead, with \
-         `SELECT * INTO policy.new FROM policy.old GROUP BY *` for each retention policy"
+         `SELECT * INTO policy.new FROM policy.old GROUP BY *` for each retention policy. That keeps only one \
+         type of each field. If a field has several, export the measurement, change its name in the file, and import that"
     )]
     TooManyRenames { database: String, limit: usize },
     /// The memory for unflushed points is full and the flush has not caught up. Clients match this text and retry.

@@ -12,6 +12,7 @@ use hyper::Method;
 use serde_json::Value;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+const NO_FILES: &str = "there are no files yet: run `hyperbytedb compact --wait`, which writes the points in memory to files";
 
 /// List the data files of a measurement, as JSON or as a statement that reads them.
 ///
@@ -116,7 +117,7 @@ pub fn run(command: &FilesCommand) -> ExitCode {
         time_bounds,
     ) {
         Some(text) => print(&text),
-        None => return fail(&"there are no files yet"),
+        None => return fail(&NO_FILES),
     }
 
     if let Some(until) = listing["exact_until"].as_str() {

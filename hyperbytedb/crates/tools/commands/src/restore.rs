@@ -82,6 +82,14 @@ pub struct RestoreCommand {
     connection: Connection,
 }
 
+impl RestoreCommand {
+    /// Returns true if it writes to the directories of the configuration, and not to a running node.
+    #[must_use]
+    pub fn fills_directories(&self) -> bool {
+        self.database.is_none() && !self.merge
+    }
+}
+
 #[must_use]
 pub fn run(command: &RestoreCommand, config: &Config) -> ExitCode {
     if command.merge {

@@ -6,6 +6,7 @@ use query::error::{ConflictKind, QueryError};
 use replication::SchemaChanger;
 use storage::{
     BackfillState, Engine, MeasurementRename, NameChange, QueryEdit, Schema, SchemaChange,
+    shell_flag,
 };
 
 use super::names::{check_measurement_name, check_name, measurement_not_found, visit_measurements};
@@ -96,7 +97,7 @@ pub fn rename_measurement(
     Ok(changes.apply(&SchemaChange::RenameMeasurement(rename))?)
 }
 
-/// A rename covers all policies and keeps the tags, so the advised merge must too.
+/// A rename covers all policies and keeps the tags and all types, so the advised merge must too.
 fn name_taken_error(
     engine: &Engine,
     schema: &Schema,
@@ -104,29 +105,67 @@ fn name_taken_error(
     from: &str,
     to: &str,
 ) -> QueryError {
-    let copy_in = |policy: &str| {
-        let place = format!("{}.{}", quote_ident(database), quote_ident(policy));
+    let mut tables = schema.measurement_tables(database, from);
+    tables.retain(|table| engine.has_series(table));
+
+    let advice = if tables.iter().all(|table| table.other_types().is_empty()) {
+        let statements: Vec<String> = tables
+            .iter()
+            .map(|table| copy_statement(database, &table.name().policy, from, to))
+            .collect();
         format!(
-            "SELECT * INTO {place}.{} FROM {place}.{} GROUP BY *",
-            quote_ident(to),
-            quote_ident(from)
+            "each retention policy needs a copy, which overwrites values of the same series and time: `{}`",
+            statements.join("; ")
+        )
+    } else {
+        format!(
+            "export {from:?} and import it under the new name, because one of its fields has several types, of which \
+             SELECT INTO would keep only one. The import overwrites values of the same series and time: `{}`",
+            export_and_import_commands(database, from, to)
         )
     };
-    let statements: Vec<String> = schema
-        .measurement_tables(database, from)
-        .iter()
-        .filter(|table| engine.has_series(table))
-        .map(|table| copy_in(&table.name().policy))
-        .collect();
 
     QueryError::Conflict(
         ConflictKind::AlreadyExists,
         format!(
-            "measurement {to:?} already exists: rename it first, or drop it with its points. To merge both, each \
-             retention policy needs a copy, which overwrites values of the same series and time: `{}`",
-            statements.join("; ")
+            "measurement {to:?} already exists: rename it first, or drop it with its points. To merge both, {advice}"
         ),
     )
+}
+
+fn copy_statement(database: &str, policy: &str, from: &str, to: &str) -> String {
+    let place = format!("{}.{}", quote_ident(database), quote_ident(policy));
+    format!(
+        "SELECT * INTO {place}.{} FROM {place}.{} GROUP BY *",
+        quote_ident(to),
+        quote_ident(from)
+    )
+}
+
+/// A line for the shell. Each name is escaped for line protocol, then for `sed`, and then for the shell.
+fn export_and_import_commands(database: &str, from: &str, to: &str) -> String {
+    let pattern = with_backslashes(&with_backslashes(from, ", "), r"\/.*[^$");
+    let replacement = with_backslashes(&with_backslashes(to, ", "), r"\/&");
+    let script = format!(r"/^# DML/,$s/^{pattern}\([, ]\)/{replacement}\1/");
+
+    format!(
+        "hyperbytedb export {} {} --out merged.lp && sed {} merged.lp | hyperbytedb import -",
+        shell_flag("db", database),
+        shell_flag("measurement", from),
+        shell_flag("expression", &script)
+    )
+}
+
+/// Puts a backslash before each of the `special` characters.
+fn with_backslashes(text: &str, special: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        if special.contains(character) {
+            escaped.push('\\');
+        }
+        escaped.push(character);
+    }
+    escaped
 }
 
 /// Checks that a measurement has a series in at least one policy.

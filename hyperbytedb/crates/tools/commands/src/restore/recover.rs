@@ -59,7 +59,10 @@ pub struct RecoverCommand {
     #[arg(long)]
     force: bool,
     /// With `--from s3`: go on if data files are missing or corrupt in the S3 bucket. Queries that need those files
-    /// fail until you put them back
+    /// fail until you put them back.
+    ///
+    /// The flag also accepts the incomplete mirror of a member that was still copying its peers. The recovered node
+    /// then deletes the older data files that are left in that mirror.
     #[arg(long)]
     skip_missing: bool,
 }
@@ -125,18 +128,10 @@ fn recover_from_files(
     print(EXPORT_ADVICE);
     print_destinations(&report.manifest, &[]);
 
-    // Taking over the bucket would delete the copies of any files that this disk has lost.
-    let next_step = if !has_bucket {
-        "start the node".to_string()
-    } else if report.given_up.is_empty() {
-        "the bucket belongs to the old catalog, so set a new storage.s3.prefix, and start the node"
-            .to_string()
+    let next_step = if has_bucket {
+        next_step_with_bucket(&report, config.replication.is_some())
     } else {
-        format!(
-            "the bucket may have the files that were given up, so run {} before the start. Only to go on without \
-             them, set a new storage.s3.prefix instead",
-            recover_command("--from s3 --force")
-        )
+        "start the node".to_string()
     };
     print(&format!(
         "{} of {}; {next_step}\n",
@@ -144,6 +139,29 @@ fn recover_from_files(
         format_count(report.manifest.databases.len() as u64, "database"),
     ));
     Ok(())
+}
+
+/// The node cannot take over its bucket, because that would delete whatever this disk has lost.
+fn next_step_with_bucket(report: &RecoveryReport, is_member: bool) -> String {
+    // A recovery would take a member out of its cluster.
+    let lost = if is_member {
+        None
+    } else if !report.given_up.is_empty() || !report.unreadable.is_empty() {
+        Some("the files that were given up or skipped")
+    } else if report.old_catalog == CatalogState::Lost {
+        Some("the users, the tokens and all else that was lost with the catalog")
+    } else {
+        None
+    };
+
+    match lost {
+        Some(lost) => format!(
+            "the bucket may have {lost}, so run {} before the start. That moves aside the points which are not yet \
+             uploaded, and says how to get them back",
+            recover_command("--from s3 --force")
+        ),
+        None => "the bucket belongs to the old catalog, so set a new storage.s3.prefix, and start the node".to_string(),
+    }
 }
 
 fn print_files(report: &RecoveryReport, data_dir: &Path) {

@@ -34,7 +34,7 @@ pub(super) fn explain_refusal(
         "move the node's directories aside, and start it with empty ones, so that it copies its peers".to_string()
     } else if has_bucket {
         format!(
-            "run {} instead, which moves aside what the bucket lacks",
+            "run {} instead, which uses nothing of the backup, and moves aside what the bucket lacks",
             recover_command("--from s3 --force")
         )
     } else if has_unknown_data {
@@ -55,8 +55,8 @@ pub(super) fn explain_refusal(
         );
     }
     if has_bucket {
-        message +=
-            "The bucket then loses the files that the backup lacks, even those that only it has. ";
+        message += "The bucket then loses the files that the backup lacks, even those that only it has. To keep them \
+                    there, first set another storage.s3.prefix. ";
     }
     let section = if config.cluster.enabled {
         "\"A member has lost everything\" in docs/cluster-damage.md"
@@ -115,13 +115,7 @@ pub(super) fn check_bucket(
     match tokio::runtime::Runtime::new()?.block_on(predecessors.check(bucket)) {
         Ok(()) => {}
         Err(MirrorError::OwnedByOther { location, .. }) if !force => {
-            return Err(format!(
-                "{location} already contains a node's files. To get that node back with all that it has uploaded, run \
-                 {} instead. Otherwise set another storage.s3.prefix, or use --force to replace them with the backup, \
-                 which deletes the points that the backup lacks",
-                recover_command("--from s3")
-            )
-            .into());
+            return Err(explain_occupied_bucket(&location, config).into());
         }
         Err(error) if error.is_permanent() => return Err(error.into()),
         // A restore must be possible while the bucket is down.
@@ -130,4 +124,35 @@ pub(super) fn check_bucket(
         )),
     }
     Ok(force.then_some(predecessors))
+}
+
+fn explain_occupied_bucket(location: &str, config: &EngineConfig) -> String {
+    let message = format!(
+        "{location} already contains a node's files. Set another storage.s3.prefix to keep them, or use --force to \
+         replace them with the backup, which deletes the points that the backup lacks"
+    );
+    // A recovery would take a member out of its cluster.
+    if config.replication.is_some() {
+        return message;
+    }
+
+    format!(
+        "{message}. To get that node back with all that it has uploaded, run {} instead of the restore",
+        recover_command("--from s3")
+    )
+}
+
+/// What a node with an S3 mirror will delete after `restore --force`, and how to prevent that.
+pub(super) fn explain_bucket_loss(config: &EngineConfig) -> String {
+    let message = "warning: if the bucket has files that the backup lacks, the node will delete them. To keep both the \
+                   restored points and those files, set another storage.s3.prefix before the start";
+    if config.replication.is_some() {
+        return message.to_string();
+    }
+
+    format!(
+        "{message}. If you want the bucket's points instead of the backup's, run {} before the start, which undoes \
+         this restore",
+        recover_command("--from s3 --force")
+    )
 }

@@ -9,13 +9,13 @@ use config::Config;
 use daemon::directory_owners::DirectoryOwners;
 use influxql::quote_ident;
 use storage::backup::{self, Manifest, ReplacedCatalog};
-use storage::{Database, DirectoryLock, ResourceId, Streams, recover_command};
+use storage::{Database, DirectoryLock, ResourceId, Streams};
 use storage_settings::mirror_settings;
 use task_script::deactivate_senders;
 use tempfile::TempDir;
 
 use super::fetch::copy_files;
-use super::refusals::{check_bucket, check_no_other_data, explain_refusal};
+use super::refusals::{check_bucket, check_no_other_data, explain_bucket_loss, explain_refusal};
 use super::replaced::{find_unknown_files, move_node_aside};
 use super::{RestoreCommand, select_backup};
 use crate::node_directories::{
@@ -108,11 +108,7 @@ pub(super) fn restore_node(command: &RestoreCommand, config: &Config) -> Result<
     replaced.pass_on_lineage(&config)?;
     // The replaced catalog proves nothing: a start on a new machine creates one, even if it is refused.
     if bucket.is_some() && command.force {
-        warn(&format!(
-            "warning: if the bucket has files that the backup lacks, the node will delete them. To keep their points, \
-             run {} before the start",
-            recover_command("--from s3 --force")
-        ));
+        warn(&explain_bucket_loss(&config));
     }
     if let Some(predecessors) = predecessors {
         predecessors.write(&config.meta_dir)?;
