@@ -3,7 +3,7 @@
 use std::fs;
 
 use process_tests::cluster::RECOVERY_TIMEOUT;
-use process_tests::{Cluster, wait};
+use process_tests::{Cluster, advice, wait};
 
 use crate::{COUNT, READ_ALL, assert_mentions, start_with_points};
 
@@ -43,4 +43,24 @@ fn member_that_has_lost_a_file_refuses_a_merge() {
         let refusal = cluster.nodes[0].refusal("restore --merge --from backups --apply");
         assert_mentions(&refusal, "accept-loss");
     });
+}
+
+#[test]
+fn advice_of_a_member_for_its_orphans_merges_their_points() {
+    let mut cluster = start_with_points(Cluster::new(1));
+    let member = &mut cluster.nodes[0];
+    member.client().flush();
+    let file = member.sandbox.data_files(".parquet").pop().unwrap();
+    fs::copy(&file, file.with_extension("parquet.kept")).unwrap();
+    let _dropped = member.client().query("d", "DROP MEASUREMENT m");
+    member.kill();
+    member.start();
+    cluster.wait_until_settled();
+
+    let health = cluster.client(0).get("/health").json();
+    let merge = advice::find(health["message"].as_str().unwrap(), "hyperbytedb restore");
+    let url = cluster.nodes[0].url();
+    advice::follow(&format!("`{merge} --url {url} --apply`"), merge);
+
+    cluster.wait_for_count(COUNT, 100);
 }
