@@ -28,9 +28,10 @@ use crate::catalog::migration::Migration;
 use crate::catalog::organization::Organization;
 use crate::catalog::record::{ColumnDef, LastRun, TableName, Tombstone, User};
 use crate::clock::Version;
+use crate::damage::compare_with_entry;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
-use crate::files::{FileHandle, LocalStore, first_corrupt_offset, mismatch_message};
+use crate::files::{FileHandle, LocalStore};
 use crate::ids::CatalogId;
 use crate::parquet::access::DataFiles;
 use crate::table::schema::Schema;
@@ -356,24 +357,5 @@ fn last_runs(schema: &Schema, is_selected: impl Fn(&str) -> bool) -> Vec<LastRun
 /// # Errors
 /// When the file cannot be read, which says nothing about its contents.
 pub fn verify_copy(directory: &Path, file: &FileEntry) -> Result<Option<String>> {
-    let store = LocalStore::open_read_only(directory)?;
-    let reader = match store.open_file(&file.path) {
-        Err(error) if store.lacks(&file.path) => return Ok(Some(error.to_string())),
-        reader => reader?,
-    };
-
-    let read_error = |error| StorageError::io("cannot read file", store.path(&file.path), error);
-    let length = reader.length().map_err(read_error)?;
-    if length != file.bytes {
-        return Ok(Some(format!(
-            "it has {length} bytes instead of {}",
-            file.bytes
-        )));
-    }
-    if file.crc32c.is_empty() {
-        return Ok(None);
-    }
-
-    let offset = first_corrupt_offset(reader.as_ref(), &file.crc32c).map_err(read_error)?;
-    Ok(offset.map(mismatch_message))
+    compare_with_entry(&LocalStore::open_read_only(directory)?, file)
 }

@@ -10,9 +10,10 @@ use arrow_schema::ArrowError;
 use crate::disk::DiskFull;
 
 pub use self::loss::{Loss, shell_flag};
+pub(crate) use self::repair::repair_command;
 pub use self::repair::{
-    RepairSource, advise_config_file, config_flag, merge_command, recover_command,
-    set_aside_command,
+    RepairSource, advise_config_file, config_flag, damaged_file_advice, merge_command,
+    recover_command, set_aside_command,
 };
 
 /// An error of the storage engine.
@@ -97,11 +98,7 @@ pub enum StorageError {
     /// until the engine is opened again.
     #[error("cannot write to {path}: {message}")]
     StoreFailed { path: PathBuf, message: String },
-    #[error(
-        "file {path} is corrupt: {message}; unless a peer or an S3 bucket has it, restore it from a backup, \
-         or give up its points. See \"A data file is corrupt\" in docs/damage.md, or for a cluster \
-         \"A member's data file is corrupt\" in docs/cluster-damage.md"
-    )]
+    #[error("file {path} is corrupt: {message}; {}", damaged_file_advice())]
     CorruptFile { path: PathBuf, message: String },
     #[error(
         "{files} data file(s) are only in the bucket: set storage.backend = \"s3\" and the previous storage.s3 \
@@ -205,6 +202,12 @@ pub enum StorageError {
          there is nothing to rebuild"
     )]
     IntactCatalog { path: PathBuf },
+    #[error(
+        "the catalog is intact, and a rebuild would not bring back the points of its {files} corrupt file(s). Nothing \
+         was changed. Start the node, and run {}",
+        repair_command("")
+    )]
+    CorruptFilesNeedRepair { files: usize },
     #[error(
         "the catalog is intact, and a cluster node fetches the points of its {files} missing file(s) from its peers: \
          start the node"
@@ -387,6 +390,7 @@ impl StorageError {
             | StorageError::CorruptCatalog { .. }
             | StorageError::MixedStore { .. }
             | StorageError::IntactCatalog { .. }
+            | StorageError::CorruptFilesNeedRepair { .. }
             | StorageError::PeersRecover { .. }
             | StorageError::ForeignWal { .. }
             | StorageError::OrphansNeedMerge { .. }

@@ -18,6 +18,7 @@ pub use file::{ColumnReport, FileReport, inspect_file};
 pub use orphans::OrphanReport;
 pub(crate) use usage::largest_measurements;
 pub use usage::{DatabaseUsage, FileUsage, MeasurementUsage, PolicyUsage};
+pub(crate) use verify::read_all;
 pub use verify::{FileVerdict, FileVerification};
 pub use wal::{EntriesReport, WalReport};
 

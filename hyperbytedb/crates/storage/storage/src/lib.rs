@@ -18,6 +18,7 @@ mod catalog;
 mod clock;
 mod compaction;
 mod config;
+mod damage;
 mod ddl;
 mod digest;
 mod disk;
@@ -108,7 +109,8 @@ pub use engine::{
 };
 pub use error::{
     Loss, MigrationError, OrganizationError, RepairSource, Result, StorageError, TaskRefusal,
-    advise_config_file, config_flag, merge_command, recover_command, set_aside_command, shell_flag,
+    advise_config_file, config_flag, damaged_file_advice, merge_command, recover_command,
+    set_aside_command, shell_flag,
 };
 pub use files::{FileHandle, PendingBytes, RemoteStore, is_data_file_name, is_day_name};
 pub use formats::FormatVersions;

@@ -65,7 +65,7 @@ pub(crate) fn verify(state: &EngineState, file: &FileHandle) -> Result<()> {
 
 /// Returns true if a file is gone or the disk cannot read it. Other errors, for instance a lack of memory, are
 /// temporary.
-fn is_lost(path: &Path) -> bool {
+pub(crate) fn is_lost(path: &Path) -> bool {
     let result = File::open(path).and_then(|mut file| io::copy(&mut file, &mut io::sink()));
     let is_disk_error = |error: &io::Error| error.raw_os_error() == Some(EIO);
     result.is_err_and(|error| error.kind() == io::ErrorKind::NotFound || is_disk_error(&error))

@@ -41,7 +41,7 @@ const LEVELS: &[&[&str]] = &[
         "write",
     ],
     &["anti_entropy", "inspect", "retention", "scrub", "summarize"],
-    &["migration"],
+    &["damage", "migration"],
     &["merging"],
     &["engine"],
     &["backup"],

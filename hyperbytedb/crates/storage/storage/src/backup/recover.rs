@@ -4,6 +4,7 @@
 //! that it replaces stays in a subdirectory. The stores change only at the end, so a failed attempt can be repeated.
 
 mod columns;
+mod corrupt_files;
 mod file_entry;
 mod files;
 mod old_catalog;
@@ -16,6 +17,7 @@ use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use self::corrupt_files::CorruptFiles;
 use self::files::FoundFiles;
 pub(super) use self::files::UNREADABLE_SUFFIX;
 pub use self::old_catalog::CatalogState;
@@ -72,7 +74,7 @@ pub struct RecoveryReport {
 }
 
 /// Rebuilds a catalog that is lost or corrupt, whose files are missing, or that does not fit the WAL. It also takes
-/// in orphans. Points that were deleted may return.
+/// in orphans, and drops the corrupt files whose points the WAL or other files have. Points that were deleted may return.
 ///
 /// # Errors
 /// When there is nothing to rebuild, peers or a bucket are the better source, or a directory cannot be used. Also when
@@ -99,7 +101,12 @@ fn rebuild(config: &EngineConfig, may_give_up_all: bool) -> Result<RecoveryRepor
     listing.check_readable(old.files.keys().map(String::as_str))?;
 
     let entries = unknown_entries(&wal, &old)?;
-    check_need(config, &old, &wal, &entries, &listing)?;
+    let corrupt = match config.replication {
+        None => CorruptFiles::find(&data, &listing, &old, &wal.wal)?,
+        // A member fetches the points of a corrupt file from its peers.
+        Some(_) => CorruptFiles::default(),
+    };
+    check_need(config, &old, &wal, &entries, &listing, &corrupt)?;
     data.set_evicted(listing.evicted_files())?;
 
     let files = old.files.len();
@@ -122,7 +129,7 @@ fn rebuild(config: &EngineConfig, may_give_up_all: bool) -> Result<RecoveryRepor
         dropped = old_wal::dropped_tables(&wal.wal, &old)?;
     }
 
-    let mut found = FoundFiles::collect(&data, &listing, &old)?;
+    let mut found = FoundFiles::collect(&data, &listing, &old, &corrupt.covered)?;
     // A tombstone would also delete the files that were just taken in.
     dropped.retain(|table, _| !found.taken_in.contains_key(table));
     old.hide_tables(dropped);
@@ -151,6 +158,7 @@ fn check_need(
     wal: &OldWal,
     entries: &OldestByPolicy,
     listing: &DirectoryListing,
+    corrupt: &CorruptFiles,
 ) -> Result<()> {
     let has_peers = config.replication.is_some();
     let is_wal_refused = wal.state != WalState::Intact || !has_peers && is_foreign(wal, old);
@@ -165,6 +173,10 @@ fn check_need(
         .count();
     match (missing, files::count_orphans(listing, old)) {
         (0, 0) if old.is_unused() && !entries.is_empty() => Ok(()),
+        (0, 0) if !corrupt.covered.is_empty() => Ok(()),
+        (0, 0) if corrupt.uncovered_count > 0 => Err(StorageError::CorruptFilesNeedRepair {
+            files: corrupt.uncovered_count,
+        }),
         (0, 0) => Err(StorageError::IntactCatalog {
             path: config.meta_dir.clone(),
         }),

@@ -4,7 +4,8 @@
 //! runs yet, and the lock on the catalog keeps other nodes out, so the result is still current when it is used.
 //!
 //! Listing a large data directory takes longer than all the rest of a start. If the catalog is complete and all its
-//! files are on this disk with the right lengths, no result depends on the listing, so it is left to a deferred sweep.
+//! files are on this disk with the right lengths, and none is known to be corrupt, no result depends on the listing, so
+//! it is left to a deferred sweep.
 
 use std::panic::resume_unwind;
 use std::path::PathBuf;
@@ -144,6 +145,7 @@ fn list_if_needed(
 ) -> Result<Option<DirectoryListing>> {
     let store = state.data_files.store();
     let can_defer = files.len() >= MIN_FILES_TO_DEFER_SWEEP
+        && state.data_files.corrupt_paths().is_empty()
         && store.has_files(files.iter().map(|file| (file.path.as_str(), file.bytes)));
     (!can_defer).then(|| store.listing()).transpose()
 }

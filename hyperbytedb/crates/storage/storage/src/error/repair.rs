@@ -58,6 +58,22 @@ pub fn set_aside_command(data_dir: &Path) -> String {
     merge_command(&format!("{from} --set-aside"))
 }
 
+/// The whole command that repairs this node's data files, in backticks. `options` are empty, or begin with a space.
+#[must_use]
+pub(crate) fn repair_command(options: &str) -> String {
+    format!("`hyperbytedb repair{options}{}`", config_flag())
+}
+
+/// What to do about a data file that is corrupt or missing. Where that is found, the kind of node is not known.
+#[must_use]
+pub fn damaged_file_advice() -> String {
+    format!(
+        "unless a peer or an S3 bucket has it, run {}, which can put it back from a backup. See \"A data file is \
+         corrupt\" in docs/damage.md, or for a cluster \"A member's data file is corrupt\" in docs/cluster-damage.md",
+        repair_command("")
+    )
+}
+
 impl RepairSource {
     /// Peers come first, since they also have the points that a bucket still lacks.
     #[must_use]

@@ -110,7 +110,7 @@ impl Inspector {
 }
 
 /// Decodes all rows.
-fn read_all(path: &Path, file: Arc<dyn ReadAt>) -> Result<()> {
+pub(crate) fn read_all(path: &Path, file: Arc<dyn ReadAt>) -> Result<()> {
     let chunks = FileChunkReader::new(file)
         .map_err(|error| StorageError::io("cannot read file", path, error))?;
     let read_error = chunks.read_error().clone();

@@ -13,6 +13,9 @@ use crate::catalog::{Catalog, CatalogTransaction};
 use crate::error::{Result, StorageError};
 use crate::files::{MISMATCH, is_absent};
 
+/// The reason that is recorded for a missing file.
+pub const MISSING: &str = "the file is missing";
+
 /// The corrupt files by their paths in the catalog.
 #[derive(Default)]
 pub struct CorruptFiles {
@@ -63,7 +66,7 @@ pub fn find_corruption(
 ) -> Option<Corruption> {
     let reason = match error {
         StorageError::CorruptFile { message, .. } => message.clone(),
-        _ if state.is_none() && is_absent(path) => "the file is missing".to_string(),
+        _ if state.is_none() && is_absent(path) => MISSING.to_string(),
         _ => return None,
     };
     Some(Corruption { reason, state })
@@ -94,7 +97,7 @@ impl CorruptFiles {
         };
         let mut files = self.files.lock();
         if !files.contains_key(path) {
-            tracing::error!(%error, "cannot read a data file: restore it from a copy");
+            tracing::error!(%error, "cannot read a data file");
             crate::metrics::record_corrupt_file();
             self.save(path, Some(&corruption));
             files.insert(path.to_string(), Entry::new(corruption));

@@ -18,6 +18,7 @@ pub(crate) mod corrupt_files;
 pub mod decoded_page;
 pub mod delta;
 pub mod density;
+pub mod described;
 pub mod dictionary_cache;
 pub mod encoding;
 pub mod file_series;

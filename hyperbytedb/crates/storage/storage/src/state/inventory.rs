@@ -31,7 +31,7 @@ pub(crate) struct FileInventory {
     /// Files that are to be removed.
     pub purge: PurgeQueue,
     pub orphans: Mutex<Orphans>,
-    /// The files that the start found missing, and whose points orphans or the WAL may hold.
+    /// The files that the start found missing or corrupt, and whose points orphans or the WAL may hold.
     pub recoverable: Mutex<Vec<String>>,
     /// Digests of files, for comparison with other nodes.
     pub digests: DigestCache,

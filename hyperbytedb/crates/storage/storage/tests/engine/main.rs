@@ -16,6 +16,7 @@ mod compaction;
 mod compaction_failures;
 mod convergence;
 mod copied_directories;
+mod covered_files;
 mod crash;
 mod deleted_types;
 mod deletes;

@@ -1,18 +1,14 @@
 //! Describes a data file from its path and its footer.
 
 use percent_encoding::percent_decode_str;
-use points::FieldType;
-use serde::Deserialize;
 
-use crate::catalog::file::{FileEntry, VERSION_COLUMN, tag_column};
-use crate::catalog::record::{ColumnDef, TableName};
-use crate::clock::Version;
+use crate::catalog::file::FileEntry;
+use crate::catalog::record::TableName;
 use crate::error::StorageError;
 use crate::files::ChecksumWriter;
 use crate::parquet::access::DataFiles;
-use crate::parquet::footer::Footer;
+use crate::parquet::described::read_columns;
 use crate::parquet::origin::FileOrigin;
-use crate::parquet::{COLUMNS_KEY, VERSIONS_KEY};
 
 /// Parses the table name from a file's path. Very long names are truncated in paths.
 pub(super) fn parse_table_name(path: &str) -> Option<TableName> {
@@ -28,16 +24,6 @@ pub(super) fn parse_table_name(path: &str) -> Option<TableName> {
     };
     // The remaining parts must be the day and the file.
     (parts.count() == 2).then_some(name)
-}
-
-/// The role of a column, as the footer describes it for other readers.
-#[derive(Deserialize)]
-struct ColumnRole {
-    column: String,
-    role: String,
-    name: String,
-    #[serde(default)]
-    field_type: Option<String>,
 }
 
 /// Reads all of a file, for its checksums.
@@ -71,41 +57,6 @@ pub(super) fn read_file_entry(
     file.bytes = std::io::copy(&mut reader, &mut checksummer).map_err(|error| error.to_string())?;
     file.crc32c = checksummer.finish().1;
     Ok((file, FileOrigin::read(&footer)))
-}
-
-fn read_columns(file: &mut FileEntry, footer: &Footer) -> std::result::Result<(), String> {
-    let roles = footer
-        .metadata_value(COLUMNS_KEY)
-        .ok_or("its footer has no column metadata")?;
-    let roles: Vec<ColumnRole> = serde_json::from_str(roles).map_err(|error| error.to_string())?;
-    for role in roles {
-        if role.role == "tag" {
-            if role.column != tag_column(&role.name) {
-                file.tag_columns.insert(role.name.clone(), role.column);
-            }
-            file.tag_keys.push(role.name);
-            continue;
-        }
-        let field_type = role.field_type.as_deref().and_then(FieldType::from_name);
-        file.columns.push(ColumnDef {
-            field_type: field_type.ok_or("a field has an unknown type")?,
-            name: role.name,
-            physical: role.column,
-        });
-    }
-    let versions = footer.metadata_value(VERSIONS_KEY).unwrap_or("[0,0]");
-    let (min_version, max_version): (u64, u64) =
-        serde_json::from_str(versions).map_err(|error| error.to_string())?;
-    let schema = footer.metadata.metadata().file_metadata().schema_descr();
-    let mut columns = schema.columns().iter();
-    file.has_versions = columns.any(|column| column.name() == VERSION_COLUMN);
-    file.max_version = Version(max_version);
-    file.min_version = if file.has_versions {
-        Version(min_version)
-    } else {
-        Version(max_version)
-    };
-    Ok(())
 }
 
 #[cfg(test)]

@@ -51,15 +51,21 @@ enum Verdict {
 
 impl FoundFiles {
     /// Also renames the files: orphans that it takes in lose their suffix, and those that it leaves out get one.
+    /// `covered` says by path what is wrong with the corrupt files whose points the node has elsewhere.
     ///
     /// # Errors
     /// When a file of the old catalog has a read error, or a file cannot be renamed.
-    pub fn collect(data: &DataFiles, listing: &DirectoryListing, old: &OldCatalog) -> Result<Self> {
+    pub fn collect(
+        data: &DataFiles,
+        listing: &DirectoryListing,
+        old: &OldCatalog,
+        covered: &HashMap<String, String>,
+    ) -> Result<Self> {
         let given_up = missing_files(listing, old);
         let mut paths: Vec<&str> = listing.paths().collect();
         paths.retain(|path| is_finished_data_file(path));
         paths.sort_unstable();
-        let mut verdicts = judge_all(data, listing, old, &paths, &given_up)?;
+        let mut verdicts = judge_all(data, listing, old, &paths, &given_up, covered)?;
         set_aside_conflicts(&mut verdicts, old);
 
         let mut found = Self::default();
@@ -136,10 +142,17 @@ fn judge_all<'a>(
     old: &OldCatalog,
     paths: &[&'a str],
     given_up: &[String],
+    covered: &HashMap<String, String>,
 ) -> Result<Vec<(&'a str, Verdict)>> {
     let mut verdicts = Vec::new();
     let mut unknown = Vec::new();
     for path in paths.iter().copied() {
+        if let Some(reason) = covered.get(path) {
+            let reason = format!("{reason}, but the WAL or other files have its points");
+            verdicts.push((path, Verdict::Unreadable(reason)));
+            continue;
+        }
+
         // An orphan beside the file of its name is another one.
         let listed = old
             .files

@@ -56,6 +56,8 @@ pub(super) struct OldCatalog {
     pub files: BTreeMap<String, (TableName, FileEntry)>,
     /// The paths of the files that were replaced or dropped.
     pub garbage: HashSet<String>,
+    /// The paths of the files that the node has found corrupt or missing.
+    pub corrupt: HashSet<String>,
     databases: Vec<Database>,
     users: Vec<User>,
     organization: Organization,
@@ -203,6 +205,9 @@ impl OldCatalog {
         self.flushed = position.flushed;
         self.known_through = position.version;
         self.wal_id = catalog.identity()?.map(|identity| identity.wal_id);
+
+        let corruptions = catalog.corruptions()?;
+        self.corrupt = corruptions.into_iter().map(|(path, _)| path).collect();
         Ok(())
     }
 
