@@ -34,6 +34,7 @@ mod prompt;
 mod repairs;
 mod repairs_by_root;
 mod round_trip;
+mod skip_missing;
 mod sql;
 mod stored_login;
 mod unreadable_files;

@@ -16,10 +16,11 @@ use std::process::ExitCode;
 
 use clap::{ArgMatches, Args};
 use client::connection::Connection;
-use client::output::{CommandError, report_outcome};
+use client::output::{CommandError, fail, report_outcome};
 use config::Config;
 use storage::backup::Manifest;
 
+pub(crate) use self::fetch::OnDamage;
 use self::merge::MergeOptions;
 pub(crate) use self::merge::merge_table;
 pub use self::recover::{RecoverCommand, run_recover};
@@ -58,6 +59,12 @@ pub struct RestoreCommand {
     /// lacks are deleted from the S3 bucket after `storage.s3.delete_after`.
     #[arg(long)]
     force: bool,
+    /// Leave out the files that are corrupt or missing in the backup, and name each with its times and rows.
+    ///
+    /// This does not work with `--force`, which could delete the node's intact copy of such a file. A merge
+    /// always leaves such files out, and then exits with 3.
+    #[arg(long, conflicts_with = "merge")]
+    skip_missing: bool,
     /// Restore only this database, to the node at `--url`.
     ///
     /// Without `--merge`, the node must not have a database of that name; use `--as` to choose another name. If the
@@ -88,12 +95,26 @@ impl RestoreCommand {
     pub fn fills_directories(&self) -> bool {
         self.database.is_none() && !self.merge
     }
+
+    fn on_damage(&self) -> OnDamage {
+        if self.skip_missing {
+            OnDamage::Skip
+        } else {
+            OnDamage::Fail
+        }
+    }
 }
 
 #[must_use]
 pub fn run(command: &RestoreCommand, config: &Config) -> ExitCode {
     if command.merge {
         return report_outcome(merge::merge(command, config));
+    }
+    if command.skip_missing && command.force {
+        return fail(
+            &"--skip-missing does not work with --force, which could delete the node's intact copy of a file that the \
+              backup lacks. Move storage.data_dir, storage.wal_dir and storage.meta_dir aside, and restore without --force",
+        );
     }
 
     match &command.database {

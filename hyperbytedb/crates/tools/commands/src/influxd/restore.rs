@@ -14,7 +14,7 @@ use client::output::{CommandError, PartialFailure, print, warn};
 use super::influxdb_backup;
 use super::target::NodeTarget;
 use crate::backup::{StoredBackup, list_backup_names};
-use crate::restore::{check_name_available, write_database};
+use crate::restore::{OnDamage, check_name_available, write_database};
 use crate::store::FileStore;
 
 /// The database of a server's own statistics, which is restored only if `-db` names it.
@@ -89,7 +89,14 @@ pub(super) fn run(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandError
     for (database, name) in backups {
         print(&format!("restoring {database} from the backup {name}\n"));
         let stored = StoredBackup::read(&store, &name)?;
-        match write_database(&store, stored, &database, request.new_name, &connection) {
+        match write_database(
+            &store,
+            stored,
+            &database,
+            request.new_name,
+            &connection,
+            OnDamage::Fail,
+        ) {
             Err(error) if error.is::<PartialFailure>() => {
                 warn(&format!("{database}: {error}"));
                 partial_failure = Some(PartialFailure("some points were not restored".into()));

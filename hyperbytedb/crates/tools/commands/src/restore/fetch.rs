@@ -1,15 +1,41 @@
 //! Fetches the files of a backup into a directory, and verifies them.
 
+use std::collections::HashSet;
 use std::fs;
+use std::io::ErrorKind;
 use std::path::Path;
 
-use client::output::{CommandError, format_bytes, warn};
+use client::output::{CommandError, format_bytes, format_count, format_time, print, warn};
 use client::progress::ProgressDisplay;
 use file_store::StoreError;
-use storage::backup::verify_copy;
+use storage::FileEntry;
+use storage::backup::{Manifest, verify_copy};
 
 use crate::backup::StoredBackup;
 use crate::store::FileStore;
+
+/// What to do about a file that is corrupt or missing in a backup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OnDamage {
+    Fail,
+    Skip,
+}
+
+/// The paths of the files that were skipped.
+#[must_use]
+pub(super) struct SkippedFiles(HashSet<String>);
+
+impl SkippedFiles {
+    /// The manifest of the files that were fetched.
+    pub fn remove_from(&self, manifest: &Manifest) -> Manifest {
+        let mut manifest = manifest.clone();
+        for table in &mut manifest.tables {
+            table.files.retain(|file| !self.0.contains(&file.path));
+        }
+        manifest.tables.retain(|table| !table.files.is_empty());
+        manifest
+    }
+}
 
 /// Copies the files, so that damage to one of them does not also spoil the backup. Links them instead if the copies
 /// would leave less than `min_free_bytes` on the disk.
@@ -18,13 +44,16 @@ pub(super) fn copy_files(
     stored: &StoredBackup,
     directory: &Path,
     min_free_bytes: u64,
-) -> Result<(), CommandError> {
+    on_damage: OnDamage,
+) -> Result<SkippedFiles, CommandError> {
     let needed = total_bytes(stored).saturating_add(min_free_bytes);
     let has_room = rustix::fs::statvfs(directory).map_or(true, |disk| {
         disk.f_bavail.saturating_mul(disk.f_frsize) >= needed
     });
     if has_room || matches!(store, FileStore::Bucket(_)) {
-        return fetch_files(stored, directory, |key, path| store.fetch(key, path));
+        return fetch_files(stored, directory, on_damage, |key, path| {
+            store.fetch(key, path)
+        });
     }
 
     warn(&format!(
@@ -32,7 +61,7 @@ pub(super) fn copy_files(
          system. Damage to such a file hits both: back up to another place soon",
         format_bytes(needed)
     ));
-    link_files(store, stored, directory)
+    link_files(store, stored, directory, on_damage)
 }
 
 /// Makes hard links where that is possible, and copies otherwise.
@@ -40,8 +69,9 @@ pub(super) fn link_files(
     store: &FileStore,
     stored: &StoredBackup,
     directory: &Path,
-) -> Result<(), CommandError> {
-    fetch_files(stored, directory, |key, path| {
+    on_damage: OnDamage,
+) -> Result<SkippedFiles, CommandError> {
+    fetch_files(stored, directory, on_damage, |key, path| {
         store.link_or_fetch(key, path)
     })
 }
@@ -53,19 +83,76 @@ fn total_bytes(stored: &StoredBackup) -> u64 {
 fn fetch_files(
     stored: &StoredBackup,
     directory: &Path,
+    on_damage: OnDamage,
     fetch: impl Fn(&str, &Path) -> Result<(), StoreError>,
-) -> Result<(), CommandError> {
+) -> Result<SkippedFiles, CommandError> {
     let mut progress = ProgressDisplay::new(Some(total_bytes(stored)));
+    let mut skipped = Vec::new();
     for file in stored.manifest.files() {
-        let destination = directory.join(&file.path);
-        fs::create_dir_all(destination.parent().unwrap_or(directory))?;
-        fetch(&stored.file_key(file), &destination)
-            .map_err(|error| format!("{}: {error}", file.path))?;
-
-        if let Some(corruption) = verify_copy(directory, file)? {
-            return Err(format!("{}: {corruption}", file.path).into());
+        let key = stored.file_key(file);
+        match fetch_file(file, directory, |destination| fetch(&key, destination))? {
+            None => {}
+            Some(damage) if on_damage == OnDamage::Skip => skipped.push((file, damage)),
+            Some(damage) => {
+                return Err(format!(
+                    "{}: {damage}. To restore everything but the backup's corrupt or missing files, use `hyperbytedb \
+                     restore` with --skip-missing, and without --force",
+                    file.path
+                )
+                .into());
+            }
         }
         progress.add(file.bytes);
     }
-    Ok(())
+    drop(progress);
+
+    for (file, damage) in &skipped {
+        print(&format!(
+            "skipped: {}, with {}: {damage}\n",
+            file.path,
+            describe_rows(file)
+        ));
+    }
+    let paths = skipped.iter().map(|(file, _)| file.path.clone());
+    Ok(SkippedFiles(paths.collect()))
+}
+
+/// Returns what is wrong with the backup's copy if that is corrupt or missing, and then leaves nothing in the directory.
+fn fetch_file(
+    file: &FileEntry,
+    directory: &Path,
+    fetch: impl FnOnce(&Path) -> Result<(), StoreError>,
+) -> Result<Option<String>, CommandError> {
+    let destination = directory.join(&file.path);
+    fs::create_dir_all(destination.parent().unwrap_or(directory))?;
+    match fetch(&destination) {
+        Ok(()) => {}
+        Err(error) if is_not_found(&error) => return Ok(Some(error.to_string())),
+        Err(error) => return Err(format!("{}: {error}", file.path).into()),
+    }
+
+    let corruption = verify_copy(directory, file)?;
+    if corruption.is_some() {
+        fs::remove_file(&destination)?;
+    }
+    Ok(corruption)
+}
+
+/// A lack of permission, room or network says nothing about a file.
+fn is_not_found(error: &StoreError) -> bool {
+    match error {
+        StoreError::ObjectNotFound(_) => true,
+        StoreError::Io { error, .. } => error.kind() == ErrorKind::NotFound,
+        _ => false,
+    }
+}
+
+/// The number of a file's rows, and the times of the first and the last one.
+pub(crate) fn describe_rows(file: &FileEntry) -> String {
+    format!(
+        "{} from {} to {}",
+        format_count(file.rows, "row"),
+        format_time(file.min_time),
+        format_time(file.max_time)
+    )
 }

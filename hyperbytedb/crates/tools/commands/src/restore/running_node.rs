@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use super::copy::copy_points;
 use super::expiry::BackupRetention;
-use super::fetch::link_files;
+use super::fetch::{OnDamage, link_files};
 use super::{RestoreCommand, select_backup};
 use crate::backup::StoredBackup;
 use crate::store::{FileStore, open_store_with_config};
@@ -44,7 +44,14 @@ pub(super) fn restore_database(
     check_name_available(&mut connection.session()?, name, options)?;
 
     let backup_name = stored.name.clone();
-    let outcome = write_database(&store, stored, database, new_name, connection);
+    let outcome = write_database(
+        &store,
+        stored,
+        database,
+        new_name,
+        connection,
+        command.on_damage(),
+    );
     let extent = match &outcome {
         Ok(()) => "the database",
         Err(error) if error.is::<PartialFailure>() => "a part of the database",
@@ -62,6 +69,7 @@ pub(crate) fn write_database(
     database: &str,
     new_name: Option<&str>,
     connection: &Connection,
+    on_damage: OnDamage,
 ) -> Result<(), CommandError> {
     let name = new_name.unwrap_or(database);
     let grants = grant_statements(&stored.manifest, database, name);
@@ -71,7 +79,7 @@ pub(crate) fn write_database(
     };
 
     let retention = BackupRetention::take_from(&mut stored.manifest);
-    let (_scratch, engine) = open_backup(store, &stored)?;
+    let (_scratch, engine) = open_backup(store, &stored, on_damage)?;
     let mut session = connection.session()?;
     for statement in create_statements(&source_database) {
         import::execute(&mut session, &statement)?;
@@ -135,7 +143,7 @@ pub(crate) fn write_policy(
         .retain(|table| table.name.policy == source.policy);
 
     let retention = BackupRetention::take_from(&mut stored.manifest);
-    let (_scratch, engine) = open_backup(store, &stored)?;
+    let (_scratch, engine) = open_backup(store, &stored, OnDamage::Fail)?;
     check_rejected(copy_points(
         &engine,
         &retention,
@@ -149,6 +157,7 @@ pub(crate) fn write_policy(
 fn open_backup(
     store: &FileStore,
     stored: &StoredBackup,
+    on_damage: OnDamage,
 ) -> Result<(TempDir, Engine), CommandError> {
     // On the same file system as the backup, files can be linked instead of copied. But it may be read-only.
     let scratch = match store {
@@ -157,8 +166,8 @@ fn open_backup(
     };
     let engine_config = EngineConfig::in_directory(scratch.path());
     fs::create_dir_all(&engine_config.data_dir)?;
-    link_files(store, stored, &engine_config.data_dir)?;
-    backup::restore(&engine_config, &stored.manifest)?;
+    let skipped = link_files(store, stored, &engine_config.data_dir, on_damage)?;
+    backup::restore(&engine_config, &skipped.remove_from(&stored.manifest))?;
     Ok((scratch, Engine::open(engine_config)?))
 }
 

@@ -96,7 +96,14 @@ pub(super) fn restore_node(command: &RestoreCommand, config: &Config) -> Result<
         fs::remove_dir_all(&staging_dir)?;
     }
     fs::create_dir_all(&staging_dir)?;
-    copy_files(&store, &stored, &staging_dir, config.disk_free_bytes_min)?;
+    let skipped = copy_files(
+        &store,
+        &stored,
+        &staging_dir,
+        config.disk_free_bytes_min,
+        command.on_damage(),
+    )?;
+    let manifest = &skipped.remove_from(manifest);
     if find_unknown_files(&config, &replaced, manifest)?.is_empty() && !replaced.has_unknown_wal {
         remove_node(&config)?;
     } else {
