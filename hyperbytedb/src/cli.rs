@@ -22,7 +22,7 @@ use commands::influxd::RunMode;
 use commands::inspect::InspectCommand;
 use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, influx, influxd,
-    inspect, login, manual, password, query, restore,
+    inspect, login, manual, password, query, repair, restore,
 };
 use config::Config;
 use daemon::private_files::set_private_umask;
@@ -65,6 +65,7 @@ enum Command {
     Backup(backup::BackupCommand),
     Restore(restore::RestoreCommand),
     Recover(restore::RecoverCommand),
+    Repair(repair::RepairCommand),
     ResetPassword(password::ResetPasswordCommand),
     Login(login::LoginCommand),
     /// Remove the address and the credentials that `login` has saved
@@ -285,6 +286,7 @@ fn run_subcommand() -> ExitCode {
             config_source::advise_packaged_file(&loaded);
             restore::run_recover(&recover, config)
         }
+        Some(Command::Repair(command)) => repair::run(&command, config),
         Some(Command::ResetPassword(command)) => {
             password::run_reset(&command, config, auth::hash_password)
         }

@@ -89,8 +89,11 @@ fn stored_address(matches: &ArgMatches) -> Result<Option<String>, InvalidLoginEr
         return Ok(None);
     }
 
-    // A login elsewhere must not redirect a nightly job.
-    if matches!(matches.subcommand_name(), Some("backup" | "restore")) {
+    // A login elsewhere must not redirect a nightly job, nor a repair that this machine's node has advised.
+    if matches!(
+        matches.subcommand_name(),
+        Some("backup" | "repair" | "restore")
+    ) {
         let url = login::local_address(DEFAULT_URL.to_string());
         return Ok(Some(url).filter(|url| url != DEFAULT_URL));
     }

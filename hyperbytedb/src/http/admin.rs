@@ -11,4 +11,5 @@ pub mod import;
 pub mod merge;
 pub mod migration;
 pub mod monitoring;
+pub mod repair;
 pub mod session;

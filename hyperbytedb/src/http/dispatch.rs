@@ -31,7 +31,8 @@ use tower::Service;
 use super::admin::backup::ActiveBackups;
 use super::admin::compaction::{self, CompactionQueue};
 use super::admin::{
-    backup, cardinality, cluster, files, iceberg, import, merge, migration, monitoring, session,
+    backup, cardinality, cluster, files, iceberg, import, merge, migration, monitoring, repair,
+    session,
 };
 use super::common::compress::compress;
 use super::common::cors;
@@ -353,6 +354,7 @@ impl RouteBackends {
             RouteAction::Storage => Ok(compaction::usage(engine)),
             RouteAction::Compact => Box::pin(self.compactions.handle(engine, request)).await,
             RouteAction::Backup => Box::pin(self.backups.handle(engine, cluster, request)).await,
+            RouteAction::Repair => Box::pin(repair::handle(engine, request)).await,
             RouteAction::Export => {
                 Box::pin(backup::export(&self.reads, engine, cluster, request)).await
             }

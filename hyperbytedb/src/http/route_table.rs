@@ -63,6 +63,7 @@ pub enum RouteAction {
     Storage,
     Compact,
     Backup,
+    Repair,
     Export,
     Iceberg,
     IcebergCatalog,

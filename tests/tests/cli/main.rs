@@ -31,6 +31,7 @@ mod moved_node;
 mod node_directories;
 mod output;
 mod prompt;
+mod repair;
 mod repairs;
 mod repairs_by_root;
 mod round_trip;

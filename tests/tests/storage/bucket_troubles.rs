@@ -3,6 +3,7 @@
 mod exports;
 mod keys;
 mod refusals;
+mod repair;
 mod skipped_files;
 mod small_disk;
 

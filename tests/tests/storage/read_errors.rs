@@ -220,3 +220,46 @@ fn read_error_in_the_stores_of_a_replicator_does_not_empty_them() {
     cluster.create_database("e");
     cluster.wait_for_count("SELECT count(v) FROM m", 1);
 }
+
+/// A single failure may be due to a cable, so only a file that fails when it is read again counts as damaged.
+#[test]
+fn repair_takes_a_read_error_for_damage_only_if_it_lasts() {
+    let mut sandbox = Sandbox::new().with("compaction", "enabled", "false");
+    let node = sandbox.start();
+    write_points(&node);
+    let (is_saved, output) =
+        sandbox.run_with_config(&["backup", "--to", "backups", "--url", node.url()]);
+    assert!(is_saved, "{output}");
+    node.stop();
+
+    let source = tests_path("tests/storage/read_errors/bad_sector.c");
+    let library = tools::compile_library(&source, sandbox.path());
+    let bad_file = sandbox.path().join("bad-file");
+    let passing_fault = sandbox.path().join("passing-fault");
+    sandbox.launcher = vec![
+        "env".to_string(),
+        format!("LD_PRELOAD={}", library.display()),
+        format!("BAD_FILE={}", bad_file.display()),
+        format!("PASSING_FAULT={}", passing_fault.display()),
+    ];
+    let node = sandbox.start();
+    let file = sandbox.data_files(".parquet").remove(0);
+    let repair = |options: &[&str]| {
+        sandbox.run_with_config(&[&["repair", "--url", node.url()], options].concat())
+    };
+
+    fs::write(&passing_fault, "").unwrap();
+    fs::hard_link(&file, &bad_file).unwrap();
+    let (is_repaired, output) = repair(&["--accept-loss"]);
+    assert!(
+        !is_repaired && output.contains("Input/output error"),
+        "{output}"
+    );
+    assert_has_all_points(&node, "a passing fault");
+
+    fs::remove_file(&passing_fault).unwrap();
+    fs::hard_link(&file, &bad_file).unwrap();
+    let (is_repaired, output) = repair(&["--from", "backups"]);
+    assert!(is_repaired && output.contains("put back: "), "{output}");
+    assert_has_all_points(&node, "a bad sector");
+}

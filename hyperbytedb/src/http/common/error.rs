@@ -25,7 +25,7 @@ use services::prometheus::PrometheusError;
 use services::statements::{FluxError, StatementError};
 use services::write::{PartialKind, WriteError};
 use sql::SqlError;
-use storage::{StartupStep, StorageError};
+use storage::{RepairError, StartupStep, StorageError};
 
 pub use self::kind::ErrorKind;
 use super::format::ResponseFormat;
@@ -140,6 +140,8 @@ pub enum HttpError {
     IcebergExport(#[from] ExportRequestError),
     #[error("{0}")]
     IcebergCatalog(#[from] CatalogError),
+    #[error("{0}")]
+    Repair(#[from] RepairError),
 }
 
 /// The refusal of a node that has not loaded its data yet.
@@ -261,6 +263,7 @@ impl HttpError {
             HttpError::Flux(error) => flux_status(error),
             HttpError::Sql(error) => sql_status(error),
             HttpError::IcebergCatalog(error) => catalog_status(error),
+            HttpError::Repair(error) => repair_status(error),
         }
     }
 
@@ -395,6 +398,18 @@ pub fn statement_code(error: &QueryError) -> FailureCode {
         QueryError::Conflict(ConflictKind::AlreadyExists, _) => FailureCode::AlreadyExists,
         QueryError::Conflict(ConflictKind::DefaultPolicy, _) => FailureCode::PolicyConflict,
         _ => FailureCode::Other,
+    }
+}
+
+/// None of these is 503, because only the owner can remove their causes.
+fn repair_status(error: &RepairError) -> StatusCode {
+    match error {
+        RepairError::Member | RepairError::BadCopy { .. } => StatusCode::BAD_REQUEST,
+        RepairError::NotDamaged(_)
+        | RepairError::UnexpectedOffset { .. }
+        | RepairError::Obstructed { .. } => StatusCode::CONFLICT,
+        RepairError::NoRoom { .. } => StatusCode::INSUFFICIENT_STORAGE,
+        RepairError::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
     }
 }
 

@@ -305,6 +305,7 @@ mod tests {
             "/api/v1/compact",
             "/api/v1/files",
             "/api/v1/backup",
+            "/api/v1/repair",
             "/api/v1/export",
         ] {
             assert_eq!(access(path, open), RouteAccess::Admins, "{path}");

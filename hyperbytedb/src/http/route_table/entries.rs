@@ -433,6 +433,21 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::for_admins("/api/v1/backup", "GET, POST, DELETE", RouteAction::Backup)
     },
     Route {
+        description: "Used by [`hyperbytedb repair`](damage.md#a-data-file-is-corrupt). A member of a cluster refuses it.\n\n\
+        | Request | Meaning |\n\
+        |---|---|\n\
+        | `POST` with `step=verify` | Verifies some of the local data files. Repeat it with the response's `next_id` as \
+        the parameter `first_id`, until that is null. |\n\
+        | `POST` with `step=report` | Lists the files that are corrupt or missing. A node with S3 first fetches those that \
+        its S3 bucket has. |\n\
+        | `PUT` with `file` and `offset` | Takes the next piece of an intact copy of such a file. The response has \
+        `\"done\": true` once the copy is verified and in place. |\n\
+        | `POST` with `step=give_up` | Takes a JSON array of paths, and **gives up the points** of those files that are \
+        damaged. Returns their paths. |",
+        example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/repair?step=verify""#,
+        ..Route::for_admins("/api/v1/repair", "POST, PUT", RouteAction::Repair)
+    },
+    Route {
         duty: Some(Duty::ReadPoints),
         description: "Exports the points of `db` as line protocol, preceded by the statements that create the database.\n\n\
         | Parameter | Meaning |\n\

@@ -9,12 +9,12 @@ use std::time::Duration;
 use metrics::counter;
 use ownership::Writer;
 use s3::Bucket;
-use storage::{PendingBytes, RemoteStore};
+use storage::{FileEntry, PendingBytes, RemoteStore};
 use storage_settings::MirrorSettings;
 use tokio::runtime::{Builder, Runtime};
 
 use super::owner::Owner;
-use super::{MirrorError, list_data_files, object_key};
+use super::{MirrorError, list_data_files, object_key, read_manifest};
 
 /// The time limit for reading a part of a file, including all retries.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -52,6 +52,16 @@ impl BucketFiles {
             })?),
         }))
     }
+
+    fn wait<T: Send + 'static>(
+        &self,
+        request: impl Future<Output = io::Result<T>> + Send + 'static,
+    ) -> io::Result<T> {
+        let runtime = self.runtime.as_ref().ok_or(io::ErrorKind::BrokenPipe)?;
+        let (sender, receiver) = sync_channel(1);
+        runtime.spawn(async move { sender.send(request.await).is_ok() });
+        receiver.recv().map_err(io::Error::other)?
+    }
 }
 
 impl RemoteStore for BucketFiles {
@@ -81,12 +91,28 @@ impl RemoteStore for BucketFiles {
     }
 
     fn list_owned(&self, prefix: &str, node: &Writer) -> io::Result<HashMap<String, u64>> {
-        let runtime = self.runtime.as_ref().ok_or(io::ErrorKind::BrokenPipe)?;
-        let (sender, receiver) = sync_channel(1);
-        let listing = list_if_owned(self.bucket.clone(), prefix.to_string(), node.clone());
-        runtime.spawn(async move { sender.send(listing.await).is_ok() });
-        receiver.recv().map_err(io::Error::other)?
+        self.wait(list_if_owned(
+            self.bucket.clone(),
+            prefix.to_string(),
+            node.clone(),
+        ))
     }
+
+    fn list_mirrored(&self) -> io::Result<Vec<FileEntry>> {
+        self.wait(list_manifest_files(self.bucket.clone()))
+    }
+}
+
+async fn list_manifest_files(bucket: Bucket) -> io::Result<Vec<FileEntry>> {
+    let manifest = tokio::time::timeout(LIST_TIMEOUT, read_manifest(&bucket))
+        .await?
+        .map_err(io::Error::other)?;
+
+    let files = manifest
+        .into_iter()
+        .flat_map(|manifest| manifest.tables)
+        .flat_map(|table| table.files);
+    Ok(files.collect())
 }
 
 /// A service that is being started or failed over may briefly show an empty bucket, so the owner is checked twice.

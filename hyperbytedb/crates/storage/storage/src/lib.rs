@@ -102,10 +102,10 @@ pub use ddl::apply::{RaftEntry, RaftEntryContent};
 pub use digest::Digest;
 pub use disk::DiskFull;
 pub use engine::{
-    AntiEntropyTable, Completeness, ContentStats, DayFingerprint, Engine, EngineStatus,
-    Environment, FileList, FinishedFetch, LocalEntries, MemberFacts, ReplicateRequest,
-    ReplicateResult, ReplicationPosition, Settlement, StartupProgress, StartupStep, StreamReader,
-    Unsent, WriteOptions, WriteRequest,
+    AntiEntropyTable, Completeness, ContentStats, DamageReport, DamagedFile, DayFingerprint,
+    Engine, EngineStatus, Environment, FileList, FinishedFetch, LocalEntries, MemberFacts,
+    Obstacle, RepairError, ReplicateRequest, ReplicateResult, ReplicationPosition, Settlement,
+    StartupProgress, StartupStep, StreamReader, Unsent, VerifiedFiles, WriteOptions, WriteRequest,
 };
 pub use error::{
     Loss, MigrationError, OrganizationError, RepairSource, Result, StorageError, TaskRefusal,

@@ -4,6 +4,8 @@
 //!
 //! The loss stays on record until a peer that is known to have the points has supplied them, the file is put back
 //! (`scrub::returned_files`), an operator accepts the loss, or the points are deleted or expire.
+//!
+//! A single node takes a file out of its catalog in the same way, but only when its owner gives the file up.
 
 use std::fs::File;
 use std::io;
@@ -15,7 +17,7 @@ use points::TimeSpan;
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::file::FileEntry;
-use crate::catalog::missing::LostPoints;
+use crate::catalog::missing::{LostPoints, MissingPoints};
 use crate::catalog::record::{SeriesPredicate, TableName};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
@@ -112,6 +114,54 @@ fn quarantine_file(
         "file quarantined; its data will be fetched from other nodes"
     );
 
+    let entry = FileEntry {
+        clean_seq: file.clean_seq(),
+        ..FileEntry::clone(file)
+    };
+    let was_listed = take_out(state, table, file, |missing, lost| {
+        missing.lost.insert(Arc::new(lost), Some(Arc::new(entry)));
+    })?;
+    if was_listed {
+        crate::metrics::record_quarantined_file();
+    }
+    Ok(())
+}
+
+/// Takes a damaged file of a single node out of the catalog. Returns false if it had left the catalog already.
+///
+/// The loss is recorded as a warning, which affects neither reads nor probes, but makes exports keep their points of
+/// those times. The file does not become garbage, so if it was missing and turns up, it is kept as an orphan.
+///
+/// # Errors
+/// When the file cannot be renamed, or the catalog cannot be written.
+pub(crate) fn give_up_file(
+    state: &EngineState,
+    table: &Table,
+    file: &FileHandle,
+    reason: &str,
+) -> Result<bool> {
+    let was_listed = take_out(state, table, file, |missing, lost| {
+        missing.warnings.insert(lost, Some(file.path.clone()));
+    })?;
+    if was_listed {
+        tracing::warn!(
+            file = file.path,
+            rows = file.rows,
+            reason,
+            "the owner has given up a damaged file"
+        );
+    }
+    Ok(was_listed)
+}
+
+/// Renames a file, and removes it from the catalog in the transaction that records its points as missing. Returns false
+/// if it had left the catalog already.
+fn take_out(
+    state: &EngineState,
+    table: &Table,
+    file: &FileHandle,
+    record: impl FnOnce(&mut MissingPoints, LostPoints),
+) -> Result<bool> {
     let path = state.data_files.local_path(file);
     let mut quarantine_path = path.clone().into_os_string();
     quarantine_path.push(QUARANTINE_SUFFIX);
@@ -127,10 +177,10 @@ fn quarantine_file(
     let is_listed = table.read().files.iter().any(|other| other.id == file.id);
     let created = creation_version(state, &table.stored_name);
     let Some(created) = created else {
-        return Ok(());
+        return Ok(false);
     };
     if !is_listed || table.is_dropped() {
-        return Ok(());
+        return Ok(false);
     }
 
     let mut changes = CatalogTransaction::default();
@@ -141,21 +191,14 @@ fn quarantine_file(
         times: file.time_ranges(),
         versions: file.versions(),
     };
-    let entry = FileEntry {
-        clean_seq: file.clean_seq(),
-        ..FileEntry::clone(file)
-    };
     state
         .replication
-        .commit_loss(&state.catalog, changes, |missing| {
-            missing.lost.insert(Arc::new(lost), Some(Arc::new(entry)));
-        })?;
+        .commit_loss(&state.catalog, changes, |missing| record(missing, lost))?;
 
     table.write().files.retain(|other| other.id != file.id);
     state.data_files.release(file);
     state.data_files.forget_eviction(file);
-    crate::metrics::record_quarantined_file();
-    Ok(())
+    Ok(true)
 }
 
 /// Quarantines the files that readers have recorded as corrupt or missing. Recheck them first.

@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 
 use points::calendar::WEEK_NS;
 
-pub(crate) use self::evicted_files::check_evicted_files;
+pub(crate) use self::evicted_files::{check_evicted_files, find_lost_objects};
 use self::returned_files::ReturnedFiles;
+pub(crate) use self::returned_files::index_skipped_file;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::quarantine;

@@ -6,7 +6,7 @@
 //! given.
 //!
 //! 0. `ReplicationState::setting_aside`, held while untrusted files are set aside. `version_ceiling`, `checking_suspects`,
-//!    `FirstWrite::is_confirmed` and `FlushState::tiny_table_count` have the same rank.
+//!    `FirstWrite::is_confirmed`, `FlushState::tiny_table_count` and `FileInventory::upload` have the same rank.
 //! 1. `FlushState::running`, `RetentionState::running`, `SummaryStore::writing`, or a `CompactionClaim` on a table. Each
 //!    is held for one whole flush, retention pass, summary or compaction. `FileHandle::reading_spans` has the same rank.
 //! 2. `positions`, the WAL positions. It is held for each group commit, schema change, delete and freeze, and for each
@@ -108,7 +108,7 @@ pub use directories::DataIdentity;
 pub(crate) use directories::Directories;
 pub(crate) use expiry_holds::ExpiryHolds;
 pub(crate) use flush::{FlushState, TinyTableCount};
-pub(crate) use inventory::{FileInventory, Orphans};
+pub(crate) use inventory::{FileInventory, Orphans, Upload};
 pub use replication::Arrival;
 pub(crate) use replication::{ReplicationSource, ReplicationState};
 pub(crate) use retention::RetentionState;

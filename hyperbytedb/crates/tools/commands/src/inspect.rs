@@ -17,7 +17,9 @@ use storage::inspect::{
     CatalogReport, DatabaseReport, FileReport, FileVerdict, FileVerification, Inspector,
     OrphanReport, PolicyReport, WalReport, inspect_file,
 };
-use storage::{EngineConfig, MeasurementScope, SeriesPredicate, StorageError, config_flag};
+use storage::{
+    EngineConfig, MeasurementScope, SeriesPredicate, StorageError, config_flag, damaged_file_advice,
+};
 
 use crate::node_directories::{absolute_engine_config, describe_directories};
 
@@ -190,6 +192,9 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<ExitCode, S
             format_count(file_count, "file"),
             format_bytes(bytes_read)
         ));
+        if bad_count > 0 {
+            print(&format!("to mend a file: {}\n", damaged_file_advice()));
+        }
         if !unreadable_files.is_empty() {
             print(&format!(
                 "not checked: {} that cannot be read\n",

@@ -25,6 +25,7 @@ pub mod node_directories;
 pub mod password;
 pub mod query;
 mod rate_limit;
+pub mod repair;
 pub mod restore;
 mod shell;
 pub mod sql;

@@ -20,7 +20,7 @@ use client::output::{CommandError, fail, report_outcome};
 use config::Config;
 use storage::backup::Manifest;
 
-pub(crate) use self::fetch::OnDamage;
+pub(crate) use self::fetch::{OnDamage, describe_rows};
 use self::merge::MergeOptions;
 pub(crate) use self::merge::merge_table;
 pub use self::recover::{RecoverCommand, run_recover};

@@ -24,8 +24,8 @@ pub struct MissingPoints {
     pub anywhere: bool,
     /// The points of lost files. With each comes the file's entry, if the operator may put the file back on this node.
     pub lost: BTreeMap<Arc<LostPoints>, Option<Arc<FileEntry>>>,
-    /// Lost points that may have reached no node that is left. They affect neither reads nor probes. On the node that
-    /// had the file, each has its path.
+    /// Lost points that may have reached no node that is left, or that the owner of a single node has given up. They
+    /// affect neither reads nor probes. On the node that had the file, each has its path.
     pub warnings: BTreeMap<LostPoints, Option<String>>,
     /// By node and WAL id, the position up to which a peer has entries that their origin may never deliver. An
     /// entry for this node's own WAL stands for values that a drop has removed by mistake.

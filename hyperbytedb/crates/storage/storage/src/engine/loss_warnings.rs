@@ -126,9 +126,12 @@ impl Engine {
         times.into_iter().map(describe).collect()
     }
 
-    /// A node may have a warning for a table of which it has never had a point.
+    /// A node may have a warning for a table of which it has never had a point, or has none left.
     fn current_name(&self, stored_name: &TableName) -> Arc<TableName> {
-        let table = self.state.schema.read().stored_table(stored_name).cloned();
-        table.map_or_else(|| Arc::new(stored_name.clone()), |table| table.name())
+        let schema = self.state.schema.read();
+        Arc::new(match schema.stored_database(&stored_name.database) {
+            Some(database) => database.current_table_name(stored_name),
+            None => stored_name.clone(),
+        })
     }
 }

@@ -15,6 +15,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::ReadAt;
 use super::checksum::BLOCK_BYTES;
+use crate::catalog::file::FileEntry;
 
 /// Part of the error for bytes from the bucket that are not those which were written.
 pub const OBJECT_MISMATCH: &str = "checksum or length mismatch";
@@ -46,6 +47,14 @@ pub trait RemoteStore: Send + Sync {
     /// # Errors
     /// Unless the storage responds and belongs to `node` or its cluster, so that a file which it lacks is really gone.
     fn list_owned(&self, _prefix: &str, _node: &Writer) -> io::Result<HashMap<String, u64>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// The files from which the node would be recovered. Blocks.
+    ///
+    /// # Errors
+    /// When the storage does not respond, or its list of files is corrupt.
+    fn list_mirrored(&self) -> io::Result<Vec<FileEntry>> {
         Err(io::ErrorKind::Unsupported.into())
     }
 }

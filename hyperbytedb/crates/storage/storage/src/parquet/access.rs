@@ -18,7 +18,7 @@ use super::series_ranges::SeriesReader;
 use super::writer::{FileContents, FileSpec, FileWriter, write_file};
 use crate::catalog::Catalog;
 use crate::catalog::file::FileEntry;
-use crate::error::{Result, StorageError};
+use crate::error::{Result, StorageError, damaged_file_advice};
 use crate::files::{
     ChecksumCache, DownloadLimits, FileCache, FilePin, LocalStore, OBJECT_MISMATCH, ReadAt,
     RemoteStore, VerifiedFile, first_corrupt_offset, mismatch_message,
@@ -110,7 +110,21 @@ impl DataFiles {
     fn get_or_open(&self, file: &FileEntry) -> Result<Arc<dyn ReadAt>> {
         self.check_indexed(file)?;
         let verified = |opened| VerifiedFile::wrap(opened, file, &self.checksums);
-        self.cache.get_or_open(file, verified)
+        self.cache
+            .get_or_open(file, verified)
+            .map_err(|error| self.advise_if_missing(file, error))
+    }
+
+    /// Adds what to do to the error for a file that is not on the disk. It stays a read error, since the disk may only be
+    /// unmounted.
+    fn advise_if_missing(&self, file: &FileEntry, mut error: StorageError) -> StorageError {
+        if let StorageError::Io { message, .. } = &mut error
+            && !self.is_evicted(file)
+            && self.store.lacks(&file.path)
+        {
+            *message = format!("{message}; {}", damaged_file_advice());
+        }
+        error
     }
 
     #[must_use]
@@ -211,7 +225,11 @@ impl DataFiles {
 
     fn compare_checksums(&self, file: &FileEntry) -> Result<()> {
         let path = self.local_path(file);
-        match first_corrupt_offset(self.cache.open(file)?.as_ref(), &file.crc32c) {
+        let opened = self
+            .cache
+            .open(file)
+            .map_err(|error| self.advise_if_missing(file, error))?;
+        match first_corrupt_offset(opened.as_ref(), &file.crc32c) {
             Ok(None) => Ok(()),
             Ok(Some(offset)) => Err(corruption_error(&path, mismatch_message(offset))),
             Err(error) => Err(StorageError::io("cannot read file", path, error)),
@@ -279,7 +297,7 @@ impl DataFiles {
     }
 
     /// Records that a file could not be read.
-    fn record_failure(&self, file: &FileEntry, error: &StorageError) {
+    pub fn record_failure(&self, file: &FileEntry, error: &StorageError) {
         self.close(file);
         if self.is_evicted(file) {
             self.suspect(&file.path, error.to_string().contains(OBJECT_MISMATCH));
@@ -350,7 +368,9 @@ impl DataFiles {
                 let message = format!("it has {} bytes instead of {}", metadata.len(), file.bytes);
                 Err(StorageError::CorruptFile { path, message })
             }
-            Err(error) => Err(StorageError::io("cannot open file", path, error)),
+            Err(error) => {
+                Err(self.advise_if_missing(file, StorageError::io("cannot open file", path, error)))
+            }
         }
     }
 
@@ -373,6 +393,12 @@ impl DataFiles {
     pub fn corruption(&self, path: &str) -> Option<StorageError> {
         let corruption = self.corrupt.get(path)?;
         Some(corruption_error(&self.store.path(path), corruption.reason))
+    }
+
+    /// What is wrong with a file that was found corrupt or missing.
+    #[must_use]
+    pub fn corruption_reason(&self, path: &str) -> Option<String> {
+        Some(self.corrupt.get(path)?.reason)
     }
 
     /// Forgets the corruption of a file that has left the catalog.

@@ -55,8 +55,7 @@ fn check(
         files.extend(selected.filter(|file| is_selected(&file.path) && data.is_evicted(file)));
     }
 
-    let wrong = find_wrong_lengths(state, remote, &files)?;
-    let lost = find_wrong_lengths(state, remote, &wrong)?;
+    let lost = find_lost_objects(state, remote, &files)?;
     for file in &lost {
         record(
             state,
@@ -92,6 +91,19 @@ fn check_content(state: &EngineState, file: &FileHandle) {
         }
         Err(error) => tracing::debug!(%error, "cannot check an evicted file"),
     }
+}
+
+/// The files whose objects are missing, or have another length, in two listings.
+///
+/// # Errors
+/// When the bucket is unreachable or has another owner.
+pub(crate) fn find_lost_objects(
+    state: &EngineState,
+    remote: &dyn RemoteStore,
+    files: &[Arc<FileHandle>],
+) -> io::Result<Vec<Arc<FileHandle>>> {
+    let wrong = find_wrong_lengths(state, remote, files)?;
+    find_wrong_lengths(state, remote, &wrong)
 }
 
 fn find_wrong_lengths(

@@ -162,6 +162,20 @@ impl ReturnedFiles {
     }
 }
 
+/// Takes a skipped file into use whose copy is in its place.
+///
+/// # Errors
+/// When the copy is not intact, or the catalog cannot be written.
+pub(crate) fn index_skipped_file(
+    state: &EngineState,
+    table: &Table,
+    file: &FileEntry,
+) -> Result<()> {
+    // The engine's own files refuse to open a skipped one.
+    let data = DataFiles::new(LocalStore::open_read_only(&state.config.data_dir)?, 0, 0);
+    index_file(state, table, file, &read_series(&data, file)?)
+}
+
 /// Checks that the table has not given the columns of a lost file to other fields.
 fn check_columns(data: &DataFiles, table: &Table, file: &FileEntry) -> Result<()> {
     let is_column_reused = table.read().columns.iter().any(|column| {

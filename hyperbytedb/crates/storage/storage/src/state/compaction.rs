@@ -105,6 +105,11 @@ impl CompactionState {
             .insert(path.to_owned(), (now, delay));
     }
 
+    /// Ends the exclusion of a file that is intact again, or has left the catalog.
+    pub fn forget_unreadable_file(&self, path: &str) {
+        self.corrupt_files.lock().remove(path);
+    }
+
     /// Lets compactions try the files again that may well be intact.
     pub fn forget_read_errors(&self) {
         let mut files = self.corrupt_files.lock();

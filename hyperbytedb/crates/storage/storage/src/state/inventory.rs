@@ -1,11 +1,12 @@
 //! Bookkeeping for data files.
 
+use std::fs::File;
 use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
 
 use crate::digest::cache::DigestCache;
-use crate::files::PurgeQueue;
+use crate::files::{PendingFile, PurgeQueue};
 
 /// The paths of the orphans that the start has renamed.
 #[derive(Clone, Default)]
@@ -22,6 +23,15 @@ impl Orphans {
     }
 }
 
+/// The unfinished copy of a damaged file that a repair uploads. Dropping it removes the copy.
+pub(crate) struct Upload {
+    /// The path of the damaged file.
+    pub path: String,
+    pub received_bytes: u64,
+    pub out: File,
+    pub pending: PendingFile,
+}
+
 /// File ids, digests, and files that await removal.
 pub(crate) struct FileInventory {
     /// The last file id that was assigned.
@@ -33,6 +43,8 @@ pub(crate) struct FileInventory {
     pub orphans: Mutex<Orphans>,
     /// The files that the start found missing or corrupt, and whose points orphans or the WAL may hold.
     pub recoverable: Mutex<Vec<String>>,
+    /// Held while a repair stores a piece of a copy, or gives files up.
+    pub upload: Mutex<Option<Upload>>,
     /// Digests of files, for comparison with other nodes.
     pub digests: DigestCache,
 }
@@ -45,6 +57,7 @@ impl FileInventory {
             purge,
             orphans: Mutex::default(),
             recoverable: Mutex::default(),
+            upload: Mutex::default(),
             digests: DigestCache::default(),
         }
     }

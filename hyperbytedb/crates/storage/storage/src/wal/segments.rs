@@ -410,7 +410,7 @@ impl Wal {
     }
 
     /// Protects the entries that exist now from truncation, for as long as the WAL is open. Later ones are truncated as
-    /// usual, so the WAL does not grow. Call it before the first append.
+    /// usual, unless they share a segment with these, so the WAL does not keep growing. No truncation may be running.
     pub fn keep_existing_entries(&self) {
         let mut segments = self.segments.lock();
         let last = segments.last;

@@ -46,6 +46,7 @@ mod power_loss;
 mod races;
 mod raft_log;
 mod remote;
+mod repair;
 mod repair_chunks;
 mod replicate;
 mod restarts;

@@ -266,10 +266,11 @@ fn print_skipped(skipped: &HashSet<String>) {
         print(&format!("skipped: {path}\n"));
     }
     warn(
-        "warning: /health and the queries that need the skipped files fail until you put those back, in the bucket or \
-         on the disk, or drop their points. A cluster node instead fails all reads of their tables until a peer has \
-         supplied the points. See \"A data file is corrupt\" in docs/damage.md, or for a cluster \"A member's data file \
-         is corrupt\" in docs/cluster-damage.md. The node leaves the files out of the bucket's manifest until it has \
-         found and uploaded them again. Another recovery before that would delete their objects",
+        "warning: /health and the queries that need the skipped files fail until you put those back into the bucket, or \
+         start the node and run `hyperbytedb repair`, which takes them from a backup or gives them up. A cluster node \
+         instead fails all reads of their tables until a peer has supplied the points. See \"A data file is corrupt\" in \
+         docs/damage.md, or for a cluster \"A member's data file is corrupt\" in docs/cluster-damage.md. The node leaves \
+         the files out of the bucket's manifest until it has found and uploaded them again. Another recovery before that \
+         would delete their objects",
     );
 }

@@ -1,0 +1,216 @@
+//! `hyperbytedb repair`: mends the corrupt and missing data files of a running single node.
+
+mod backups;
+mod node;
+mod report;
+
+use std::process::ExitCode;
+
+use clap::Args;
+use client::connection::Connection;
+use client::output::{
+    CommandError, PartialFailure, format_count, print, report_outcome, shell_quote, warn,
+};
+use config::Config;
+use storage::{DamagedFile, config_flag, shell_flag};
+
+use self::backups::{Backups, MergeSource};
+use self::node::Node;
+
+/// Verify the data files of a running node, and put the damaged ones back from a backup.
+///
+/// Without `--accept-loss`, the command does only what loses nothing. It lists the files that it cannot put back, with
+/// their times and rows, and then exits with 3.
+///
+/// A member of a cluster refuses the command, because it fetches the points of a damaged file from its peers.
+#[derive(Debug, Clone, Args)]
+pub struct RepairCommand {
+    /// Backup location in which to look for the damaged files: a directory or `s3://BUCKET/PREFIX`
+    #[arg(long, value_name = "PLACE")]
+    from: Option<String>,
+    /// Give up the files that cannot be put back. Their points are lost, except those that a backup has in other files.
+    ///
+    /// The node renames each such file to `….damaged`, and takes it out of its catalog. With `--from`, the command then
+    /// merges that file's times from the node's newest backup that has them intact. Points of those times that were
+    /// deleted since that backup return.
+    #[arg(long)]
+    accept_loss: bool,
+    #[command(flatten)]
+    connection: Connection,
+}
+
+/// A damaged file that cannot be put back.
+struct Loss {
+    file: DamagedFile,
+    /// The backup that has other files of its times.
+    source: Option<MergeSource>,
+}
+
+#[must_use]
+pub fn run(command: &RepairCommand, config: &Config) -> ExitCode {
+    report_outcome(repair(command, config))
+}
+
+fn repair(command: &RepairCommand, config: &Config) -> Result<(), CommandError> {
+    // The verification can take hours, so a wrong location must fail before it.
+    let mut backups = command
+        .from
+        .as_deref()
+        .map(|place| Backups::open(place, config))
+        .transpose()?;
+    let mut node = Node::connect(&command.connection)?;
+
+    let verified = node.verify_files()?;
+    let damage = node.report_damage()?;
+    print(&report::summary(&verified, damage.files.len()));
+    if damage.files.is_empty() {
+        return Ok(());
+    }
+
+    let mut losses = Vec::new();
+    if let Some(backups) = &mut backups {
+        backups.read_manifests(&damage)?;
+        for file in put_back(&mut node, backups, damage.files)? {
+            let source = backups.find_merge_source(&file)?;
+            losses.push(Loss { file, source });
+        }
+    } else {
+        losses.extend(
+            damage
+                .files
+                .into_iter()
+                .map(|file| Loss { file, source: None }),
+        );
+    }
+    if losses.is_empty() {
+        return Ok(());
+    }
+
+    for loss in &losses {
+        print(&report::describe(loss));
+    }
+    check_may_give_up(&losses, backups.as_ref())?;
+    if !command.accept_loss {
+        return Err(PartialFailure(report::advise_accepting(command, &losses)).into());
+    }
+
+    // Once the files have left the catalog, another run could no longer tell what to merge.
+    print(&report::merge_commands(command, &losses));
+    command.connection.announce_node();
+    let given_up = give_up(&mut node, losses)?;
+    match &backups {
+        Some(backups) => merge_older_files(backups, &given_up, &command.connection),
+        None => Ok(()),
+    }
+}
+
+/// Uploads an intact copy of each file that a backup has. Returns the other files.
+fn put_back(
+    node: &mut Node,
+    backups: &Backups,
+    files: Vec<DamagedFile>,
+) -> Result<Vec<DamagedFile>, CommandError> {
+    let mut remaining = Vec::new();
+    for file in files {
+        let entry = &file.entry;
+        match backups.use_intact_copy(&file, |copy| node.upload(entry, copy))? {
+            Some(backup) => print(&format!(
+                "put back: {}, from the backup {backup}\n",
+                entry.path
+            )),
+            None => remaining.push(file),
+        }
+    }
+    Ok(remaining)
+}
+
+/// Fails if a better source of some points is known, or may have been overlooked.
+fn check_may_give_up(losses: &[Loss], backups: Option<&Backups>) -> Result<(), CommandError> {
+    for Loss { file, .. } in losses {
+        if let Some(obstacle) = &file.obstacle {
+            return Err(format!(
+                "nothing was given up, because of {}: {obstacle}",
+                file.entry.path
+            )
+            .into());
+        }
+    }
+    backups.map_or(Ok(()), Backups::check_has_own_backup)
+}
+
+/// Returns the files that the node has given up.
+fn give_up(node: &mut Node, mut losses: Vec<Loss>) -> Result<Vec<Loss>, CommandError> {
+    let paths: Vec<&str> = losses
+        .iter()
+        .map(|loss| loss.file.entry.path.as_str())
+        .collect();
+    let given_up = node.give_up(&paths)?;
+    for path in paths {
+        if given_up.contains(path) {
+            print(&format!("given up: {path}\n"));
+        } else {
+            print(&format!(
+                "not given up: {path}, which is no longer damaged\n"
+            ));
+        }
+    }
+
+    losses.retain(|loss| given_up.contains(&loss.file.entry.path));
+    Ok(losses)
+}
+
+fn merge_older_files(
+    backups: &Backups,
+    losses: &[Loss],
+    connection: &Connection,
+) -> Result<(), CommandError> {
+    let mut incomplete_count = 0;
+    for Loss { file, source } in losses {
+        let Some(source) = source else {
+            continue;
+        };
+
+        match backups.merge(source, file, connection) {
+            Ok(count) => print(&format!(
+                "merged: {} of the times of {}, from the backup {}\n",
+                format_count(count, "value"),
+                file.entry.path,
+                source.backup
+            )),
+            Err(error) if error.is::<PartialFailure>() => {
+                warn(&format!("{}: {error}", file.entry.path));
+                incomplete_count += 1;
+            }
+            Err(error) => {
+                warn(
+                    "the files are given up. To finish the repair, run the commands that were printed above",
+                );
+                return Err(error);
+            }
+        }
+    }
+
+    if incomplete_count > 0 {
+        let files = format_count(incomplete_count, "file");
+        return Err(
+            PartialFailure(format!("the times of {files} were merged only in part")).into(),
+        );
+    }
+    Ok(())
+}
+
+impl RepairCommand {
+    /// The options with which another command reaches the same backups and the same node, each after a space.
+    fn shared_options(&self) -> String {
+        let place = self.from.iter().map(|place| shell_flag("from", place));
+        let url = format!("--url {}", shell_quote(&self.connection.redacted_url()));
+        let login = self
+            .connection
+            .login_arguments()
+            .into_iter()
+            .map(|argument| shell_quote(&argument));
+
+        let options: Vec<String> = place.chain([url]).chain(login).collect();
+        format!(" {}{}", options.join(" "), config_flag())
+    }
+}

@@ -1,0 +1,216 @@
+//! Looks in the backups of a location for the damaged files, and for other files with their points.
+
+use std::collections::HashSet;
+use std::path::Path;
+
+use client::connection::Connection;
+use client::output::CommandError;
+use client::progress::ProgressDisplay;
+use config::Config;
+use file_store::StoreError;
+use storage::{CatalogId, DamageReport, DamagedFile, FileEntry, TableName};
+
+use crate::backup::{StoredBackup, find_corruption, find_corruption_in_store, list_backup_names};
+use crate::restore::merge_table;
+use crate::store::{FileStore, open_store_with_config};
+
+/// The backups of a location.
+pub(super) struct Backups {
+    place: String,
+    store: FileStore,
+    /// The newest first, each with only the tables that have damaged files.
+    stored: Vec<StoredBackup>,
+    /// That of the node.
+    lineage: Option<CatalogId>,
+}
+
+/// A backup that has intact files of a damaged file's times.
+pub(super) struct MergeSource {
+    pub backup: String,
+    /// The name that the table has in the backup.
+    pub table: TableName,
+}
+
+impl Backups {
+    /// Fails for a location without backups, such as the mount point of a share that is not mounted.
+    pub fn open(place: &str, config: &Config) -> Result<Self, CommandError> {
+        let store = open_store_with_config(place, config)?;
+        if list_backup_names(&store)?.is_empty() {
+            return Err(format!("{place} has no backups; check the location").into());
+        }
+
+        Ok(Self {
+            place: place.to_string(),
+            store,
+            stored: Vec::new(),
+            lineage: None,
+        })
+    }
+
+    /// Reads what each backup says of the tables that have damaged files.
+    pub fn read_manifests(&mut self, damage: &DamageReport) -> Result<(), CommandError> {
+        let tables: HashSet<&TableName> =
+            damage.files.iter().map(|file| &file.stored_name).collect();
+        for name in list_backup_names(&self.store)?.iter().rev() {
+            let mut backup = StoredBackup::read(&self.store, name)?;
+            backup
+                .manifest
+                .tables
+                .retain(|table| tables.contains(&table.name));
+            self.stored.push(backup);
+        }
+
+        self.lineage = damage.lineage;
+        Ok(())
+    }
+
+    /// Passes the local path of an intact copy of a file to `action`. Returns the name of the backup that has it.
+    ///
+    /// The backup need not be this node's own, because a node that was restored on another machine has the same files.
+    pub fn use_intact_copy(
+        &self,
+        file: &DamagedFile,
+        mut action: impl FnMut(&Path) -> Result<(), CommandError>,
+    ) -> Result<Option<&str>, CommandError> {
+        if !file.is_replaceable {
+            return Ok(None);
+        }
+
+        let mut seen_keys = HashSet::new();
+        for backup in &self.stored {
+            let Some(copy) = backup
+                .manifest
+                .files()
+                .find(|copy| is_same_file(copy, &file.entry))
+            else {
+                continue;
+            };
+            let key = backup.file_key(copy);
+            if !seen_keys.insert(key.clone()) {
+                continue;
+            }
+
+            let was_used = self.store.with_local_file(&key, |directory, name| {
+                if find_corruption(directory, name, copy)?.is_some() {
+                    return Ok(false);
+                }
+                action(&directory.join(name)).map(|()| true)
+            });
+            match was_used {
+                Ok(true) => return Ok(Some(&backup.name)),
+                Ok(false) => {}
+                Err(error)
+                    if matches!(error.downcast_ref(), Some(StoreError::ObjectNotFound(_))) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
+    }
+
+    /// The node's newest backup that has files of a damaged file's times, and has all of them intact.
+    pub fn find_merge_source(
+        &self,
+        file: &DamagedFile,
+    ) -> Result<Option<MergeSource>, CommandError> {
+        let mut corrupt_keys = HashSet::new();
+        for backup in self.own_backups() {
+            let manifest = &backup.manifest;
+            let files: Vec<&FileEntry> = manifest
+                .tables
+                .iter()
+                .filter(|table| table.name == file.stored_name)
+                .flat_map(|table| &table.files)
+                .filter(|other| other.has_rows(file.entry.time_span()))
+                .collect();
+            let database = manifest
+                .databases
+                .iter()
+                .find(|database| database.stored_name() == file.stored_name.database);
+            // Such a copy passes its checksums, but is as damaged as the node's.
+            let has_same_damage =
+                !file.is_replaceable && files.iter().any(|other| is_same_file(other, &file.entry));
+
+            if let Some(database) = database
+                && !files.is_empty()
+                && !has_same_damage
+                && self.are_intact(backup, &files, &mut corrupt_keys)?
+            {
+                return Ok(Some(MergeSource {
+                    backup: backup.name.clone(),
+                    table: database.current_table_name(&file.stored_name),
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Backups share their files, so `corrupt_keys` remembers those that need not be read again.
+    fn are_intact(
+        &self,
+        backup: &StoredBackup,
+        files: &[&FileEntry],
+        corrupt_keys: &mut HashSet<String>,
+    ) -> Result<bool, CommandError> {
+        if files
+            .iter()
+            .any(|file| corrupt_keys.contains(&backup.file_key(file)))
+        {
+            return Ok(false);
+        }
+
+        let mut progress = ProgressDisplay::new(Some(files.iter().map(|file| file.bytes).sum()));
+        for file in files {
+            let key = backup.file_key(file);
+            if find_corruption_in_store(&self.store, &key, file)?.is_some() {
+                corrupt_keys.insert(key);
+                return Ok(false);
+            }
+            progress.add(file.bytes);
+        }
+        Ok(true)
+    }
+
+    /// Fails if all backups are those of other nodes, which suggests a wrong location.
+    pub fn check_has_own_backup(&self) -> Result<(), CommandError> {
+        if self.own_backups().next().is_some() {
+            return Ok(());
+        }
+        Err(format!(
+            "nothing was given up, because {} has no backups of this node; check the location. If the node has no \
+             backups of its own, leave out --from",
+            self.place
+        )
+        .into())
+    }
+
+    fn own_backups(&self) -> impl Iterator<Item = &StoredBackup> {
+        self.stored
+            .iter()
+            .filter(|backup| Some(backup.manifest.lineage()) == self.lineage)
+    }
+
+    /// Adds the values of a file's times that the node lacks, and returns their number.
+    pub fn merge(
+        &self,
+        source: &MergeSource,
+        file: &DamagedFile,
+        connection: &Connection,
+    ) -> Result<u64, CommandError> {
+        merge_table(
+            &self.store,
+            StoredBackup::read(&self.store, &source.backup)?,
+            &file.stored_name,
+            &file.present_name,
+            file.entry.time_span(),
+            connection,
+        )
+    }
+}
+
+/// Paths are no proof, since nodes number their files independently. The versions tell files without checksums apart.
+fn is_same_file(one: &FileEntry, other: &FileEntry) -> bool {
+    one.path == other.path
+        && one.bytes == other.bytes
+        && one.crc32c == other.crc32c
+        && one.max_version == other.max_version
+}

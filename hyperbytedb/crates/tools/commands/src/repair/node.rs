@@ -1,0 +1,168 @@
+//! The requests of a repair to `/api/v1/repair`.
+
+use std::collections::HashSet;
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::path::Path;
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::connection::{Connection, HttpResponse, HttpSession, encode_parameter};
+use client::output::CommandError;
+use client::progress::ProgressDisplay;
+use hyper::{Method, StatusCode};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use storage::{DamageReport, FileEntry, StorageError, VerifiedFiles};
+
+/// It is long because a step may read a failing disk, or download files from S3.
+const STEP_TIMEOUT: Duration = Duration::from_secs(3600);
+/// The size of the pieces of an upload, which is the most that nginx passes on by default.
+const PIECE_BYTES: u64 = 1 << 20;
+/// Pieces shrink down to this size if the node or a proxy refuses them as too large.
+const MIN_PIECE_BYTES: u64 = 1 << 10;
+/// The number of attempts for a request that the node asks to be repeated.
+const MAX_ATTEMPTS: u32 = 60;
+/// The number of files that one request gives up, which bounds its body.
+const FILES_PER_REQUEST: usize = 500;
+
+/// The node that is being repaired.
+pub(super) struct Node {
+    session: HttpSession,
+    piece_bytes: u64,
+}
+
+/// The response to a piece of an upload.
+#[derive(Deserialize)]
+struct UploadState {
+    done: bool,
+}
+
+impl Node {
+    pub fn connect(connection: &Connection) -> Result<Self, CommandError> {
+        Ok(Self {
+            session: connection.session()?,
+            piece_bytes: PIECE_BYTES,
+        })
+    }
+
+    /// Has the node verify all its local files. Returns the totals.
+    pub fn verify_files(&mut self) -> Result<VerifiedFiles, CommandError> {
+        let mut total: VerifiedFiles = self.post("step=verify", Bytes::new())?;
+        let mut progress = ProgressDisplay::new(Some(total.bytes + total.remaining_bytes));
+        progress.add(total.bytes);
+
+        while let Some(id) = total.next_id {
+            let step: VerifiedFiles =
+                self.post(&format!("step=verify&first_id={id}"), Bytes::new())?;
+            progress.add(step.bytes);
+            total = VerifiedFiles {
+                files: total.files + step.files,
+                bytes: total.bytes + step.bytes,
+                evicted_files: total.evicted_files + step.evicted_files,
+                ..step
+            };
+        }
+        Ok(total)
+    }
+
+    pub fn report_damage(&mut self) -> Result<DamageReport, CommandError> {
+        self.post("step=report", Bytes::new())
+    }
+
+    /// Uploads the local file `copy` in the place of a damaged file.
+    pub fn upload(&mut self, file: &FileEntry, copy: &Path) -> Result<(), CommandError> {
+        let read_error = |error| StorageError::io("cannot read file", copy, error);
+        let source = File::open(copy).map_err(read_error)?;
+
+        let mut progress = ProgressDisplay::new(Some(file.bytes));
+        let mut offset = 0;
+        while offset < file.bytes {
+            let length = self.piece_bytes.min(file.bytes - offset);
+            let mut piece = vec![0; usize::try_from(length)?];
+            source
+                .read_exact_at(&mut piece, offset)
+                .map_err(read_error)?;
+
+            let query = format!("file={}&offset={offset}", encode_parameter(&file.path));
+            let response = self.send(&Method::PUT, &query, &piece.into())?;
+            if response.status == StatusCode::PAYLOAD_TOO_LARGE && length > MIN_PIECE_BYTES {
+                self.piece_bytes = length / 2;
+                // The server may close a connection whose request it has not read.
+                self.session = self.session.connection().session()?;
+                continue;
+            }
+
+            if self.read_answer::<UploadState>(response)?.done {
+                return Ok(());
+            }
+            offset += length;
+            progress.add(length);
+        }
+        Err(format!("the node has not taken the whole copy of {}", file.path).into())
+    }
+
+    /// Returns the paths of the files that were still damaged, and are now given up.
+    pub fn give_up(&mut self, paths: &[&str]) -> Result<HashSet<String>, CommandError> {
+        let mut given_up = HashSet::new();
+        for paths in paths.chunks(FILES_PER_REQUEST) {
+            let body = serde_json::to_vec(paths)?;
+            given_up.extend(self.post::<Vec<String>>("step=give_up", body.into())?);
+        }
+        Ok(given_up)
+    }
+
+    fn post<T: DeserializeOwned>(&mut self, query: &str, body: Bytes) -> Result<T, CommandError> {
+        let response = self.send(&Method::POST, query, &body)?;
+        self.read_answer(response)
+    }
+
+    /// Waits while the node is starting, or limits the rate of requests, as it may during a large upload.
+    fn send(
+        &mut self,
+        method: &Method,
+        query: &str,
+        body: &Bytes,
+    ) -> Result<HttpResponse, CommandError> {
+        let path = format!("/api/v1/repair?{query}");
+        let mut attempts = 0;
+        loop {
+            attempts += 1;
+            let response = self.session.send(
+                method.clone(),
+                &path,
+                "application/octet-stream",
+                body.clone(),
+                STEP_TIMEOUT,
+            )?;
+            if response.status != StatusCode::SERVICE_UNAVAILABLE || attempts == MAX_ATTEMPTS {
+                return Ok(response);
+            }
+
+            let seconds = response.retry_after.unwrap_or(1).clamp(1, 60);
+            std::thread::sleep(Duration::from_secs(seconds));
+            self.session = self.session.connection().session()?;
+        }
+    }
+
+    fn read_answer<T: DeserializeOwned>(
+        &mut self,
+        response: HttpResponse,
+    ) -> Result<T, CommandError> {
+        if response.status == StatusCode::NOT_FOUND {
+            return Err(
+                "the server has no route /api/v1/repair: check the address, or upgrade the node"
+                    .into(),
+            );
+        }
+
+        let body = self.session.check_status(response)?;
+        let body = self.session.read_to_end(body)?;
+        serde_json::from_slice(&body).map_err(|_| {
+            let connection = self.session.connection();
+            connection
+                .unexpected_response_error("the answer to a repair")
+                .into()
+        })
+    }
+}
