@@ -115,8 +115,10 @@ fn corrupt_file_of_the_node_fails_the_merge_which_would_otherwise_overwrite_its_
     corrupt(&file_of(&sandbox.path().join("node/files"), "m"));
     let home = Home::start_in(sandbox);
 
-    home.merge("--from backups --apply")
-        .assert(1, &["is corrupt", "you can repeat it"]);
+    home.merge("--from backups --apply").assert(
+        1,
+        &["is corrupt", "hyperbytedb repair", "you can repeat it"],
+    );
 
     assert_eq!(home.node.client().statistic("write", "pointReq"), 0);
 }
