@@ -46,6 +46,12 @@ impl HarmlessRule {
     pub fn assumes_ties(&self) -> bool {
         ["points-of-one-time", "first-last-of-one-time"].contains(&self.id)
     }
+
+    /// Returns true if the difference can leave a complete node without any row, as a quiet sensor has no tag value in
+    /// the last hour. With every other rule, such a result means that the node lacks points.
+    fn can_empty_a_result(&self) -> bool {
+        ["names-of-a-time", "names-of-a-policy"].contains(&self.id)
+    }
 }
 
 /// All rules.
@@ -56,12 +62,9 @@ pub fn rules() -> impl Iterator<Item = &'static HarmlessRule> {
 /// The first rule that explains a difference.
 #[must_use]
 pub fn explain(exchange: &Exchange, difference: &Difference) -> Option<&'static HarmlessRule> {
-    // A node that lacks the points answers in the same way, and a panel would be blank whatever the cause.
-    if difference.lacks_all_rows {
-        return None;
-    }
-
-    rules().find(|rule| (rule.explains)(exchange, difference))
+    rules()
+        .filter(|rule| !difference.lacks_all_rows || rule.can_empty_a_result())
+        .find(|rule| (rule.explains)(exchange, difference))
 }
 
 #[cfg(test)]

@@ -304,7 +304,7 @@ proptest! {
 }
 
 #[test]
-fn no_rule_excuses_a_result_that_is_empty_only_on_the_new_server() {
+fn points_or_counts_that_are_empty_only_on_the_new_server_are_never_excused() {
     let old = points_reply(&["time", "v"], json!([[1, 1.5]]));
     let without_series = reply(200, &json!({ "results": [{ "statement_id": 0 }] }));
     let without_rows = points_reply(&["time", "v"], json!([]));
@@ -319,12 +319,29 @@ fn no_rule_excuses_a_result_that_is_empty_only_on_the_new_server() {
         "SELECT count_hll(sum_hll(v)) FROM m",
         "SELECT sum(v) FROM (SELECT last(v) AS v FROM m GROUP BY time(1m), h fill(0))",
         "SHOW SERIES CARDINALITY FROM m",
-        "SHOW TAG VALUES FROM year.m WITH KEY = h",
-        "SHOW TAG VALUES WITH KEY = h WHERE time > 0",
     ] {
         for new in [&without_series, &without_rows] {
             assert!(!differences(statement, &old, new).is_empty(), "{statement}");
         }
+    }
+}
+
+#[test]
+fn names_of_a_quiet_time_or_of_an_unused_policy_may_be_empty_only_on_the_new_server() {
+    let old = points_reply(&["key", "value"], json!([["h", "a"]]));
+    let new = reply(200, &json!({ "results": [{ "statement_id": 0 }] }));
+
+    for (statement, rule) in [
+        (
+            "SHOW TAG VALUES WITH KEY = h WHERE time > 0",
+            "names-of-a-time",
+        ),
+        (
+            "SHOW TAG VALUES FROM year.m WITH KEY = h",
+            "names-of-a-policy",
+        ),
+    ] {
+        assert_eq!(matching_rule(statement, &old, &new), Some(rule));
     }
 }
 
