@@ -1,6 +1,6 @@
 //! The copy of a database that InfluxDB has dropped, and that an agent has created again, stays until the owner decides.
 
-use process_tests::{InfluxDb, wait};
+use process_tests::{InfluxDb, tools, wait};
 
 use super::finish::{TIMEOUT, point_count, small_influxdb};
 use super::{CommandOutput, START_NS, TargetNode, path_str};
@@ -20,7 +20,7 @@ fn recreate(influxdb: &InfluxDb) {
 }
 
 #[test]
-fn copy_survives_every_step_that_does_not_name_it_and_a_second_drop_ends_the_refusal() {
+fn copy_survives_every_step_but_a_run_that_names_it_and_a_second_drop_ends_the_refusal() {
     let influxdb = small_influxdb();
     let url = influxdb.client().url();
     let target = TargetNode::start();
@@ -38,6 +38,8 @@ fn copy_survives_every_step_that_does_not_name_it_and_a_second_drop_ends_the_ref
     ];
     let output = target.sandbox.command(&subscribe).output().unwrap();
     CommandOutput::from(output).assert(1, REFUSED);
+    tools::run(target.sandbox.command(&subscribe).arg("--db=d"));
+    run(&influxdb, &target, &[]).assert(1, REFUSED);
     run(&influxdb, &target, &["--db=e"]).assert(1, REFUSED);
     run(&influxdb, &target, &["--db=d", "--rp=autogen"]).assert(1, REFUSED);
 

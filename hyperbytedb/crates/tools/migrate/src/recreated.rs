@@ -87,10 +87,13 @@ impl RecreatedDatabases {
             }
         }
 
+        // A subscription replaces nothing, so its `--db` must not let a later run without that option do so.
+        let may_replace = request.is_run || is_forced;
         for database in &self.0 {
             // The marks belong to the source's database, which may have several copies.
             let stays_guarded = self.0.iter().any(|other| {
-                other.source_name == database.source_name && !other.is_settled_by(selection)
+                other.source_name == database.source_name
+                    && !other.is_settled_by(selection, may_replace)
             });
             let marks = &mut request.source_marks;
             if stays_guarded {
@@ -140,11 +143,13 @@ impl RecreatedDatabase {
     }
 
     /// Returns true if no copy of the recorded shards needs protection once the node has accepted this selection.
-    fn is_settled_by(&self, selection: &MigrationSelection) -> bool {
+    fn is_settled_by(&self, selection: &MigrationSelection, may_replace: bool) -> bool {
         match self.explanation {
             Explanation::Harmless => true,
             Explanation::Inconclusive => false,
-            Explanation::Dropped => self.is_selected_by(selection) && !selection.is_partial(),
+            Explanation::Dropped => {
+                may_replace && self.is_selected_by(selection) && !selection.is_partial()
+            }
         }
     }
 
@@ -156,7 +161,7 @@ impl RecreatedDatabase {
     }
 }
 
-/// Returns true if a database has a shard that InfluxDB created before the recorded ones. Ids only increase, but those of
+/// Returns true if a database has a shard that InfluxDB created before a recorded one. Ids only increase, but those of
 /// a reinstalled server begin at 1 again. So the server must also have a later shard that is recorded for another
 /// database, which shows that it is the same server.
 fn has_older_shard(
@@ -174,7 +179,7 @@ fn has_older_shard(
         return false;
     };
 
-    let is_older = recorded.iter().all(|shard| oldest_id < shard.id);
+    let is_older = recorded.iter().any(|shard| oldest_id < shard.id);
     let is_same_server = shards.iter().any(|shard| {
         shard.database != database && shard.id > oldest_id && shard_marks::is_recorded(marks, shard)
     });
@@ -259,12 +264,13 @@ mod tests {
 
     #[test]
     fn older_shard_counts_only_beside_a_later_recorded_shard_of_another_database() {
-        let earlier = shards(&[("first", 1), ("other", 8), ("d", 9)]);
+        let earlier = shards(&[("first", 1), ("d", 3), ("other", 8), ("d", 9)]);
         let marks = earlier.iter().flat_map(shard_marks::for_shard).collect();
         let recorded = shard_marks::recorded_shards(&marks, "d");
 
         for (situation, present, expected) in [
             ("a dropped policy", &[("d", 2), ("other", 8)][..], true),
+            ("dropped shards", &[("d", 5), ("other", 8)], true),
             ("created again", &[("d", 10), ("other", 8)], false),
             ("created again, and empty", &[("other", 8)], false),
             ("reinstalled", &[("d", 1), ("other", 2)], false),

@@ -46,11 +46,12 @@ impl RecordedShard {
     }
 }
 
-/// The marks that a sync records: those of the server's newest shards, and of two shards of each policy.
+/// The marks that a sync records: those of the server's newest shards, and of up to three shards of each policy.
 ///
 /// One policy with hourly shards can have all the newest shards, and would leave the other databases unguarded. A
 /// policy's shard with the highest id is its newest. But after a backfill, that shard may be about to expire, and so
-/// would prove nothing. The shard that ends last is the last to expire.
+/// would prove nothing. The shard that ends last is the last to expire. But both may be one shard with mistaken times,
+/// which its owner drops, and the policy's oldest shard then shows that the database is still the same.
 pub fn for_server(shards: &[SourceShard]) -> BTreeSet<String> {
     let mut newest_first: Vec<&SourceShard> = shards.iter().collect();
     newest_first.sort_by_key(|shard| Reverse(shard.id));
@@ -64,7 +65,9 @@ pub fn for_server(shards: &[SourceShard]) -> BTreeSet<String> {
     }
     let of_policies = policies.values().flat_map(|shards| {
         let ends_last = shards.iter().max_by_key(|shard| (shard.end, shard.id));
-        shards.first().into_iter().chain(ends_last)
+        [shards.first(), ends_last, shards.last()]
+            .into_iter()
+            .flatten()
     });
 
     newest_first
@@ -134,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sync_records_the_newest_shards_and_each_policys_newest_and_last_ending_one() {
+    fn sync_records_the_newest_shards_and_each_policys_newest_last_ending_and_oldest_one() {
         let shard = |database: &str, policy: &str, id, end| SourceShard {
             index: 0,
             database: database.to_string(),
@@ -145,10 +148,11 @@ mod tests {
             bytes: 0,
         };
         let mut shards = vec![
-            shard("d", "year", 1, 90),
-            shard("d", "year", 2, 20),
-            shard("d", "year", 3, 10),
-            shard("d", "forever", 4, 5),
+            shard("d", "year", 1, 30),
+            shard("d", "year", 2, 90),
+            shard("d", "year", 3, 20),
+            shard("d", "year", 4, 10),
+            shard("d", "forever", 5, 5),
         ];
         shards.extend((10..50).map(|id| shard("busy", "hours", id, id as i64)));
 
@@ -160,8 +164,8 @@ mod tests {
                 .collect()
         };
 
-        assert_eq!(ids("d"), [1, 3, 4]);
-        assert_eq!(ids("busy"), Vec::from_iter(18..50));
+        assert_eq!(ids("d"), [1, 2, 4, 5]);
+        assert_eq!(ids("busy"), Vec::from_iter([10].into_iter().chain(18..50)));
     }
 
     #[test]
