@@ -25,7 +25,7 @@ pub(crate) enum PurgeAction {
 }
 
 /// Finds the next file in which a delete may hide points. Returns `None` if there is none, or if the last delete is too
-/// recent.
+/// recent, unless the file may keep a deleted type alive.
 ///
 /// # Errors
 /// When a file is missing or corrupt.
@@ -64,7 +64,8 @@ pub(crate) fn next_action(
         let mut readable = readable.filter(|file| !corrupt_paths.contains(&file.path));
         let candidate = readable.find_map(|file| {
             let tombstones = tombstones_for(file);
-            is_due(file, &tombstones).then(|| (file.clone(), tombstones))
+            (is_due(file, &tombstones) || inner.may_keep_deleted_type(file))
+                .then(|| (file.clone(), tombstones))
         });
         let Some((file, tombstones)) = candidate else {
             return Ok(None);

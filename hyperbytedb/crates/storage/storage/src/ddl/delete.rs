@@ -290,6 +290,19 @@ fn run_new_cleanup(
     if has_fully_deleted_file(tables) {
         state.retention.signal.notify();
     }
+    if has_file_with_deleted_type(tables) {
+        state.compaction.signal.notify();
+    }
+}
+
+fn has_file_with_deleted_type(tables: &[WatchedTable]) -> bool {
+    tables.iter().any(|(table, _)| {
+        let inner = table.read();
+        inner
+            .files
+            .iter()
+            .any(|file| inner.may_keep_deleted_type(file))
+    })
 }
 
 /// Returns true if any of the tables has a file whose points are all deleted.

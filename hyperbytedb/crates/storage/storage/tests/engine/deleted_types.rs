@@ -1,4 +1,4 @@
-//! A type stops counting as soon as its last value in memory is deleted, without a flush.
+//! A type stops counting when its last value is deleted: at once in memory, and after a prompt rewrite in a small file.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,9 @@ use storage::{Engine, FieldSelection, SeriesPredicate, TimeSpan, WriteOrigin, Wr
 use test_support::random::{SeededRng, seed};
 
 use crate::change_helpers::ApplyChanges;
-use crate::common::{Value, batch, block_on, delete, float, host_predicate, open, table, write};
+use crate::common::{
+    Value, batch, block_on, delete, float, host_predicate, open, table, wait_until, write,
+};
 
 const DAY: i64 = 86_400_000_000_000;
 const FIRST_MONDAY: i64 = 4 * DAY;
@@ -64,6 +66,24 @@ fn deleting_a_point_of_the_wrong_type_by_its_tag_shows_the_history_and_unblocks_
     assert_eq!(read_type(&engine), Some(FieldType::String));
     assert!(is_accepted(&engine, "door", SECOND_MONDAY + 1, open_door()));
     assert_eq!(engine.positions().flushed, flushed);
+}
+
+#[test]
+fn deleting_a_flushed_point_of_the_wrong_type_unblocks_the_sensor_while_the_clock_stands_still() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |config| config.compaction.enabled = true);
+    let open_door = || Value::Text("open".into());
+    assert!(is_accepted(&engine, "door", FIRST_MONDAY, open_door()));
+    assert!(is_accepted(&engine, "door", SECOND_MONDAY, float(1.0)));
+    engine.flush().unwrap();
+
+    let moment = TimeSpan::new(SECOND_MONDAY, SECOND_MONDAY);
+    delete(&engine, "m", &host_predicate("door"), moment).unwrap();
+
+    wait_until("the history is visible", || {
+        read_type(&engine) == Some(FieldType::String)
+    });
+    assert!(is_accepted(&engine, "door", SECOND_MONDAY + 1, open_door()));
 }
 
 #[test]
