@@ -18,6 +18,7 @@ pub use restore_from_bucket::{mark_evicted, restore_from_bucket};
 use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::path::{Component, Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
@@ -77,7 +78,8 @@ pub struct Manifest {
     pub migration: Option<Migration>,
     #[serde(default, skip_serializing_if = "Organization::is_unused")]
     pub organization: Organization,
-    /// Set if the node was in its initial sync, so that any table may lack points. Earlier releases ignore it.
+    /// Set if the node was in its initial sync, or had yet to flush the end of it. Any table may then lack points. Earlier
+    /// releases ignore it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_in_initial_sync: bool,
 }
@@ -235,10 +237,9 @@ impl Engine {
     pub fn backup_without_flush(&self, database: Option<&str>) -> Result<Backup> {
         let state = &self.state;
         let lineage = state.catalog.lineage()?;
-        let _positions = state.positions.lock();
-        let is_in_initial_sync = self
-            .member_facts()
-            .is_some_and(|member| member.is_in_initial_sync);
+        let positions = state.positions.lock();
+        let is_in_initial_sync = state.replication.missing.read().anywhere
+            || positions.flushed < state.replication.synced_position.load(Ordering::Relaxed);
         let schema = state.schema.read();
         if let Some(name) = database {
             schema.database(name)?;

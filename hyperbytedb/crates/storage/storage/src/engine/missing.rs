@@ -61,12 +61,15 @@ impl Engine {
     pub fn finish_syncing(&self, round: u64) -> Result<()> {
         self.set_aside_untrusted()?;
 
-        // From now on the S3 mirror counts as complete, so the fetched points must not wait in memory. A node that
-        // cannot flush still has them, and must be able to serve.
-        if self.state.data_files.remote().is_some()
-            && let Err(error) = self.flush()
-        {
-            tracing::warn!(%error, "the S3 mirror lacks the last points of the initial sync until a flush succeeds");
+        // The S3 mirror counts as incomplete until the fetched points are in files.
+        let state = &self.state;
+        if state.data_files.remote().is_some() && state.replication.missing.read().anywhere {
+            let position = self.positions().visible;
+            state
+                .replication
+                .synced_position
+                .store(position, Ordering::Relaxed);
+            state.request_flush();
         }
 
         self.update_missing(|missing| missing.anywhere &= round != self.syncing_round())

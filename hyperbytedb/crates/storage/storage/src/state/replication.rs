@@ -45,6 +45,9 @@ pub(crate) struct ReplicationState {
     pub missing: RwLock<MissingPoints>,
     /// Changes whenever points are found to be missing, so that a sync that began earlier cannot declare them fetched.
     pub syncing_round: AtomicU64,
+    /// The position of the WAL at which this process has ended an initial sync. Until that is flushed, the data files
+    /// lack some of the fetched points.
+    pub synced_position: AtomicU64,
     /// Held while untrusted files are set aside.
     pub setting_aside: Mutex<()>,
     /// Held while the objects of unreadable files are checked.
@@ -76,6 +79,7 @@ impl ReplicationState {
             watermarks: Mutex::default(),
             missing: RwLock::default(),
             syncing_round: AtomicU64::new(0),
+            synced_position: AtomicU64::new(0),
             setting_aside: Mutex::default(),
             checking_suspects: Mutex::default(),
             fence: RwLock::default(),
