@@ -120,7 +120,9 @@ fn name_taken_error(
     } else {
         format!(
             "export {from:?} and import it under the new name, because one of its fields has several types, of which \
-             SELECT INTO would keep only one. The import overwrites values of the same series and time: `{}`",
+             SELECT INTO would keep only one. The import overwrites values of the same series and time, and `sed` also \
+             changes a string in which a line begins with the old name. Run this with HYPERBYTEDB_URL set to this node's \
+             address: `{}`",
             export_and_import_commands(database, from, to)
         )
     };
