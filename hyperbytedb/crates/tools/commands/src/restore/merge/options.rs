@@ -23,7 +23,13 @@ pub struct MergeOptions {
     #[arg(long, requires = "merge")]
     pub apply: bool,
     /// With `--merge`: take only this retention policy
-    #[arg(long = "rp", value_name = "POLICY", requires = "merge")]
+    #[arg(
+        long = "rp",
+        visible_alias = "retention-policy",
+        alias = "retention",
+        value_name = "POLICY",
+        requires = "merge"
+    )]
     policy: Option<String>,
     /// With `--merge`: take only this measurement, by its name in the source
     #[arg(long, requires = "merge")]
