@@ -5,6 +5,9 @@
 //! least as many distinct rows. Comparing versions alone would not do. A single node records the highest version of a
 //! file as its lowest too, so one recent write would vouch for a whole compacted file.
 //!
+//! Rows in the WAL may also have added a field to older rows, whose other fields only the file has. So the WAL must have
+//! every field for every row, unless the file's times are so recent that its rows were first written into this WAL.
+//!
 //! A wrong "no" only makes the owner use `repair`, whereas a wrong "yes" makes a rebuild drop the file. So whatever
 //! cannot be told counts as not covered.
 
@@ -22,6 +25,9 @@ use crate::parquet::access::DataFiles;
 use crate::parquet::described::read_columns;
 use crate::parquet::series_ranges::SeriesSpan;
 use crate::wal::{Wal, decode_entry};
+
+/// The usual delay between a reading and its write, in nanoseconds. Agents send their batches more often than that.
+const WRITE_DELAY_NS: i64 = 60_000_000_000;
 
 /// How many of a file's points the WAL has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,6 +70,8 @@ struct WalRows<'a> {
     wanted: Wanted<'a>,
     /// The hash of each row's series and time. A collision only lowers the count.
     hashes: Vec<u64>,
+    /// The number of values of each of the file's fields.
+    value_counts: HashMap<&'a str, u64>,
 }
 
 impl WalRows<'_> {
@@ -82,21 +90,28 @@ impl WalRows<'_> {
         }
 
         for field in &table.fields {
-            let has_value =
-                |row: &usize| field.present.as_ref().is_none_or(|present| present[*row]);
-            if rows.iter().any(has_value) {
+            let count = rows.iter().filter(|row| field.is_present(**row)).count();
+            if count > 0 {
                 self.wanted.fields.remove(field.name.as_str());
+            }
+            if let Some(total) = self.value_counts.get_mut(field.name.as_str()) {
+                *total += count as u64;
             }
         }
     }
 
-    fn coverage(mut self) -> Coverage {
+    /// `wal_start_ns` is the time at which the WAL's oldest entry was written.
+    fn coverage(mut self, wal_start_ns: i64) -> Coverage {
         self.hashes.sort_unstable();
         self.hashes.dedup();
 
+        let file = self.wanted.file;
+        let has_whole_rows = self.value_counts.values().all(|count| *count >= file.rows)
+            || file.min_time.saturating_add(WRITE_DELAY_NS) >= wal_start_ns;
+
         if self.hashes.is_empty() {
             Coverage::Nothing
-        } else if self.wanted.is_covered_by(self.hashes.len() as u64) {
+        } else if has_whole_rows && self.wanted.is_covered_by(self.hashes.len() as u64) {
             Coverage::Whole
         } else {
             Coverage::Part
@@ -120,14 +135,21 @@ pub(crate) fn wal_coverage(wal: &Wal, files: &[TableFile<'_>]) -> Result<Vec<Cov
         found.push(WalRows {
             wanted: Wanted::new(file),
             hashes: Vec::new(),
+            value_counts: file
+                .columns
+                .iter()
+                .map(|it| (it.name.as_str(), 0))
+                .collect(),
         });
     }
 
+    let mut wal_start_ns = i64::MAX;
     wal.scan(0, |_, bytes| {
         // A corrupt entry gives no points back.
         let Ok(entry) = decode_entry(bytes) else {
             return Ok(true);
         };
+        wal_start_ns = wal_start_ns.min(entry.header.stamp.version.time_ns());
 
         for table in &entry.batch.tables {
             let name = TableName {
@@ -144,7 +166,10 @@ pub(crate) fn wal_coverage(wal: &Wal, files: &[TableFile<'_>]) -> Result<Vec<Cov
         }
         Ok(true)
     })?;
-    Ok(found.into_iter().map(WalRows::coverage).collect())
+    Ok(found
+        .into_iter()
+        .map(|rows| rows.coverage(wal_start_ns))
+        .collect())
 }
 
 /// Those of `files` that the WAL covers, or the files at the paths `unlisted`, which the catalog does not list.

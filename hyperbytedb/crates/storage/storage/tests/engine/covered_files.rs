@@ -141,6 +141,31 @@ fn emptied_file_gets_its_points_back_from_the_wal_after_further_starts_and_flush
 }
 
 #[test]
+fn emptied_file_of_current_readings_gets_them_back_although_their_fields_differ() {
+    let (home, engine) = Home::new();
+    // Both readings lie in one day, and so in one file.
+    let now_ns = engine.now_ns();
+    let time = now_ns - now_ns % 2;
+    let value = |field| [(field, Value::Int(1))];
+    write(
+        &engine,
+        batch(
+            "m",
+            &[
+                ("a", time, &value("state")),
+                ("a", time + 1, &value("value")),
+            ],
+        ),
+    );
+    engine.flush().unwrap();
+    drop(engine);
+    let path = home.files("m").remove(0);
+    fs::write(&path, "").unwrap();
+
+    assert_eq!(home.follow_advice_to_rebuild(home.start(), &path), 2);
+}
+
+#[test]
 fn file_that_is_recorded_as_corrupt_gets_its_points_back_from_the_wal() {
     let (home, engine) = Home::new();
     flush(&engine, 0..10);
@@ -185,7 +210,7 @@ fn recorded_file_that_was_put_back_is_no_reason_for_a_rebuild() {
 
 #[test]
 fn wal_that_has_only_some_rows_or_fields_of_a_compacted_file_does_not_cover_it() {
-    let later_writes: [fn(&Engine); 5] = [
+    let later_writes: [fn(&Engine); 6] = [
         |engine| flush(engine, 10..12),
         // As many rows as the file has, but not distinct ones.
         |engine| {
@@ -195,6 +220,11 @@ fn wal_that_has_only_some_rows_or_fields_of_a_compacted_file_does_not_cover_it()
             }
         },
         |engine| flush_field(engine, "m", "other", 0..10),
+        // All rows and all fields, but not the old values of the first field.
+        |engine| {
+            flush_field(engine, "m", "other", 0..10);
+            flush(engine, 10..11);
+        },
         |engine| {
             flush_field(engine, "other", "v", 0..10);
             flush(engine, 9..10);
