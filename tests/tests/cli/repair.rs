@@ -266,3 +266,51 @@ fn description_of_a_correction_names_the_older_file_and_the_orphans_of_its_table
         &["overwritten may reappear", "Orphans may have some"],
     );
 }
+
+#[test]
+fn files_behind_a_link_to_an_absent_disk_are_not_given_up() {
+    let home = Home::new("m v=1 1\nn v=2 1");
+    let folder = home.sandbox.data_dir().join("d/autogen/m");
+    let [disk, away] = ["disk", "away"].map(|name| home.sandbox.path().join(name));
+    fs::rename(&folder, &away).unwrap();
+    std::os::unix::fs::symlink(&disk, &folder).unwrap();
+
+    home.expect(&["repair", "--accept-loss"], 1, &["Mount its disk"]);
+
+    fs::rename(&away, &disk).unwrap();
+    home.expect(&["repair"], 0, &["0 corrupt or missing"]);
+    home.assert_is_healthy_with(&["m v=1 1", "n v=2 1"]);
+}
+
+#[test]
+fn backup_that_has_only_files_of_the_node_revives_no_deleted_point() {
+    let home = Home::new("m,h=secret v=1 1\nm,h=a v=2 3");
+    home.back_up();
+    home.node.client().write("d", "m,h=a v=3 0\nm,h=a v=4 2");
+    let home = home.restart();
+    home.change("DELETE FROM m WHERE h = 'secret'");
+    corrupt(&home.file("m"));
+
+    let output = home.expect(
+        &["repair", "--from", &home.place(), "--accept-loss"],
+        0,
+        &["given up: "],
+    );
+
+    assert!(!output.contains("merge"), "{output}");
+    home.assert_is_healthy_with(&["m,h=a v=2 3"]);
+}
+
+#[test]
+fn copy_that_a_backup_lists_but_lacks_is_named() {
+    let home = Home::new("m v=1 1");
+    home.back_up();
+    fs::remove_dir_all(Path::new(&home.place()).join("files")).unwrap();
+    corrupt(&home.file("m"));
+
+    home.expect(
+        &["repair", "--from", &home.place()],
+        3,
+        &["lists d/autogen/m/", "mounted"],
+    );
+}

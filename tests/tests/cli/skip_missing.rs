@@ -139,3 +139,14 @@ fn file_that_may_not_be_read_is_not_skipped() {
         "{output}"
     );
 }
+
+#[test]
+fn backup_whose_folder_of_files_is_away_restores_nothing() {
+    let old = BackedUpNode::new();
+    let new = Sandbox::new();
+    fs::remove_dir_all(PathBuf::from(&old.place).join("files")).unwrap();
+
+    let (is_restored, output) = old.restore(&new, &["--skip-missing"]);
+
+    assert!(!is_restored && output.contains("mounted"), "{output}");
+}

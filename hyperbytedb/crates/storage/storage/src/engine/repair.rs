@@ -10,6 +10,7 @@ mod report;
 mod upload;
 
 use std::collections::HashSet;
+use std::path::Path;
 use std::sync::Arc;
 
 pub use self::error::{Obstacle, RepairError};
@@ -67,7 +68,8 @@ impl Engine {
             } else if is_evicted {
                 verified.evicted_files += 1;
             } else {
-                examine(state, &uncached, &table, &file)?;
+                let damage = examine(state, &uncached, &table, &file)?;
+                verified.damaged_files += u64::from(damage.is_some());
                 verified.files += 1;
                 verified.bytes += file.bytes;
                 cost += file.bytes.max(MIN_FILE_COST_BYTES);
@@ -181,6 +183,7 @@ fn examine(
         }));
     }
 
+    check_links(&data.local_path(file))?;
     let damage = find_damage(uncached, file, recorded.is_some())?;
     match &damage {
         Some(damage) => {
@@ -194,6 +197,21 @@ fn examine(
         None => {}
     }
     Ok(damage)
+}
+
+/// A folder may be a link to another disk. While that is not mounted, its intact files would seem to be missing.
+fn check_links(path: &Path) -> Result<()> {
+    match path
+        .ancestors()
+        .find(|part| part.is_symlink() && !part.exists())
+    {
+        Some(link) => Err(StorageError::io(
+            "cannot follow the link",
+            link,
+            "its target is missing. Mount its disk, or remove the link if the files are lost",
+        )),
+        None => Ok(()),
+    }
 }
 
 /// Lets readers and compactions use a file again whose verified copy is in its place.

@@ -68,7 +68,7 @@ pub(crate) fn repair_command(options: &str) -> String {
 #[must_use]
 pub fn damaged_file_advice() -> String {
     format!(
-        "unless a peer or an S3 bucket has it, run {}, which can put it back from a backup. See \"A data file is \
+        "unless a peer or an S3 bucket has it, run {}, with --from and the place of your backups if you have any. See \"A data file is \
          corrupt\" in docs/damage.md, or for a cluster \"A member's data file is corrupt\" in docs/cluster-damage.md",
         repair_command("")
     )

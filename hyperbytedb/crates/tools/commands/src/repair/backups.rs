@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::path::Path;
 
 use client::connection::Connection;
-use client::output::CommandError;
+use client::output::{CommandError, warn};
 use client::progress::ProgressDisplay;
 use config::Config;
 use file_store::StoreError;
@@ -103,6 +103,11 @@ impl Backups {
                     if matches!(error.downcast_ref(), Some(StoreError::ObjectNotFound(_))) => {}
                 Err(error) => return Err(error),
             }
+            warn(&format!(
+                "warning: the backup {} lists {}, but its copy {key} is corrupt or missing. Check that {} is complete, \
+                 and that its disks are mounted",
+                backup.name, copy.path, self.place
+            ));
         }
         Ok(None)
     }
@@ -130,8 +135,13 @@ impl Backups {
             let has_same_damage =
                 !file.is_replaceable && files.iter().any(|other| is_same_file(other, &file.entry));
 
+            // Files that the node still has can bring back nothing but deleted points.
+            let has_other_files = files
+                .iter()
+                .any(|other| !file.overlapping_paths.contains(&other.path));
+
             if let Some(database) = database
-                && !files.is_empty()
+                && has_other_files
                 && !has_same_damage
                 && self.are_intact(backup, &files, &mut corrupt_keys)?
             {

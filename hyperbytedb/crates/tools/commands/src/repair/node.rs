@@ -59,6 +59,7 @@ impl Node {
             total = VerifiedFiles {
                 files: total.files + step.files,
                 bytes: total.bytes + step.bytes,
+                damaged_files: total.damaged_files + step.damaged_files,
                 evicted_files: total.evicted_files + step.evicted_files,
                 ..step
             };

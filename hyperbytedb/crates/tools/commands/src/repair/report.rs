@@ -16,11 +16,20 @@ const NO_BACKUPS: &str = "No backups were searched, because --from was not given
 const MANUAL: &str = "see \"A data file is corrupt\" in docs/damage.md";
 
 pub(super) fn summary(verified: &VerifiedFiles, damaged_count: usize) -> String {
+    // The node fetches what its S3 bucket has before it reports the remaining files.
+    let fetched_count = verified.damaged_files.saturating_sub(damaged_count as u64);
     let mut text = format!(
-        "verified {}, {}: {damaged_count} corrupt or missing\n",
+        "verified {}, {}: {} corrupt or missing\n",
         format_count(verified.files, "file"),
-        format_bytes(verified.bytes)
+        format_bytes(verified.bytes),
+        damaged_count as u64 + fetched_count
     );
+    if fetched_count > 0 {
+        text += &format!(
+            "put back by the node itself: {}\n",
+            format_count(fetched_count, "file")
+        );
+    }
     if verified.evicted_files > 0 {
         text += &format!(
             "not verified: {} only in the S3 bucket, which `hyperbytedb inspect bucket --read{}` checks\n",

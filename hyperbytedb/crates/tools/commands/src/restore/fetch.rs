@@ -106,6 +106,16 @@ fn fetch_files(
     }
     drop(progress);
 
+    if let Some((_, damage)) = skipped.first()
+        && skipped.len() == stored.manifest.files().count()
+    {
+        return Err(format!(
+            "none of the backup's files is intact, so there is nothing to restore. Check that the backup is complete, \
+             and that its disks are mounted. The first error is: {damage}"
+        )
+        .into());
+    }
+
     for (file, damage) in &skipped {
         print(&format!(
             "skipped: {}, with {}: {damage}\n",

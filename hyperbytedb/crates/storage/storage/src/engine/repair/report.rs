@@ -19,6 +19,8 @@ use crate::state::EngineState;
 pub struct VerifiedFiles {
     pub files: u64,
     pub bytes: u64,
+    /// How many of `files` are corrupt or missing.
+    pub damaged_files: u64,
     /// The files that were passed over, because they are only in S3.
     pub evicted_files: u64,
     /// The size of the local files that later steps will read.
@@ -46,6 +48,8 @@ pub struct DamagedFile {
     pub forwarded_names: Vec<String>,
     /// False if a copy with the file's checksums would be damaged too.
     pub is_replaceable: bool,
+    /// The paths of the node's other files that have rows of its times.
+    pub overlapping_paths: Vec<String>,
     /// An older file has points of the same times, which this file may overwrite.
     pub overlaps_older_file: bool,
     /// The file has several checksums and its full length, so some of its blocks may be intact.
@@ -78,11 +82,11 @@ impl DamagedFile {
     fn new(state: &EngineState, finding: &Finding, tables_with_orphans: &HashSet<&str>) -> Self {
         let file = &finding.file;
         let present_name = TableName::clone(&finding.table.name());
-        let overlaps_older_file = finding.table.files().iter().any(|other| {
-            other.id != file.id
-                && other.min_version <= file.max_version
-                && other.has_rows(file.time_span())
-        });
+        let mut overlapping = finding.table.files();
+        overlapping.retain(|other| other.id != file.id && other.has_rows(file.time_span()));
+        let overlaps_older_file = overlapping
+            .iter()
+            .any(|other| other.min_version <= file.max_version);
         let has_full_length = file_state(&state.data_files.local_path(file))
             .is_some_and(|found| found.bytes == file.bytes);
 
@@ -93,6 +97,7 @@ impl DamagedFile {
             forwarded_names: forwarded_names(state, &present_name),
             present_name,
             is_replaceable: finding.damage.is_replaceable,
+            overlapping_paths: overlapping.iter().map(|other| other.path.clone()).collect(),
             overlaps_older_file,
             may_have_intact_blocks: has_full_length && file.crc32c.len() > 1,
             may_be_in_wal: finding.in_wal != Coverage::Nothing,
