@@ -5,6 +5,7 @@ use std::process::Command;
 use std::time::UNIX_EPOCH;
 
 use process_tests::manual::{assert_output_matches, page_blocks};
+use process_tests::node::find_files;
 use process_tests::{S3Service, Sandbox, binary};
 
 use super::{DAY, HOUR, Home, NEW_YEAR, corrupt, file_of, hourly};
@@ -352,4 +353,36 @@ fn merge_on_a_terminal_shows_its_progress() {
     let output = process_tests::tools::run(terminal.env("TERM", "xterm"));
 
     assert!(output.contains("million values"), "{output}");
+}
+
+#[test]
+fn values_of_another_type_than_the_nodes_get_a_warning_before_they_are_added() {
+    let home = Home::new();
+    home.write(&["m v=1,same=1 1".to_string()]);
+    home.back_up();
+    home.execute("DROP MEASUREMENT m");
+    home.write(&["m v=\"on\",same=2 2".to_string()]);
+
+    home.merge("--from backups").assert(
+        3,
+        &["d.autogen.m, the source's values of v have another type"],
+    );
+}
+
+#[test]
+fn skipped_file_that_may_have_corrected_an_older_one_gets_a_warning() {
+    let home = Home::start_in(Sandbox::new().with("compaction", "enabled", "false"));
+    for line in ["m v=999 1", "m v=20 1"] {
+        home.write(&[line.to_string()]);
+        home.back_up();
+    }
+    let newest = find_files(&home.path("backups"), ".parquet")
+        .into_iter()
+        .max()
+        .unwrap();
+    fs::write(newest, "").unwrap();
+    home.execute("DROP MEASUREMENT m");
+
+    home.merge("--from backups")
+        .assert(3, &["values that were overwritten there may return"]);
 }

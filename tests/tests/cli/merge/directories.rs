@@ -314,3 +314,41 @@ fn forbidden_file_or_directory_of_the_source_is_an_error_and_no_damage() {
     }
     home.assert_has_exactly(&[]);
 }
+
+#[test]
+fn swapped_stores_are_refused_and_a_wal_without_its_log_counts_as_corrupt() {
+    let card = Card::with_history();
+    let home = Home::new();
+    let swapped = [("from", "files"), ("wal-dir", "meta"), ("meta-dir", "wal")]
+        .map(|(flag, name)| card.option(flag, name));
+
+    home.merge(&swapped.join(" "))
+        .assert(1, &["has a WAL and not a catalog"]);
+
+    for log in find_files(&card.path("wal"), ".log") {
+        fs::remove_file(log).unwrap();
+    }
+    home.merge(&format!("{} --apply", card.option("from", "")))
+        .assert(3, &["the WAL is corrupt"]);
+}
+
+#[test]
+fn folder_that_an_earlier_repair_has_kept_is_named_with_the_merge_that_reads_it() {
+    let card = Card::with_history();
+    let file = card.file_of("other");
+    let kept = card
+        .path("files/.replaced-1/files")
+        .join(file.strip_prefix(card.path("files")).unwrap());
+    fs::create_dir_all(kept.parent().unwrap()).unwrap();
+    fs::copy(&file, &kept).unwrap();
+    let home = Home::new();
+
+    let merge = home.merge(&format!("{} --apply", card.option("from", "")));
+    merge.assert(3, &[".replaced-1, which an earlier repair has moved aside"]);
+
+    let points = home.export("--db d --measurement other");
+    home.execute("DROP MEASUREMENT other");
+    home.follow(&merge.output);
+    assert!(!points.is_empty());
+    assert_eq!(home.export("--db d --measurement other"), points);
+}

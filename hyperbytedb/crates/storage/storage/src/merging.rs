@@ -25,7 +25,7 @@ use crate::series::SeriesId;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::write::dropped_fields::remove_empty_rows;
-use crate::write::validate::remove_unused_series;
+use crate::write::validate::{remove_unused_series, values_type};
 
 /// For each table of a batch and each of its fields, which rows have a missing value.
 type MissingRows = Vec<Vec<Vec<bool>>>;
@@ -62,7 +62,31 @@ pub(crate) fn retain_missing(
     }
 
     retain_values(batch, missing_rows);
+    for part in &batch.tables {
+        if let Some(table) = tables.get(&part.measurement) {
+            note_mixed_fields(table, part, &mut findings);
+        }
+    }
     Ok(findings)
+}
+
+/// A query reads a field in one type, so values of another type can hide the node's without overwriting them.
+fn note_mixed_fields(table: &Table, part: &points::Table, findings: &mut MergeFindings) {
+    let inner = table.read();
+    for field in &part.fields {
+        let has_other_type = inner
+            .field_columns(&field.name)
+            .iter()
+            .any(|id| inner.columns[*id as usize].field_type != values_type(&field.values));
+
+        if has_other_type && inner.declared_type(&field.name).is_none() {
+            let fields = findings
+                .mixed_fields
+                .entry(part.measurement.clone())
+                .or_default();
+            fields.insert(field.name.clone());
+        }
+    }
 }
 
 /// Follows the renames that still forward writes. Returns the existing tables by their current names, and the earliest

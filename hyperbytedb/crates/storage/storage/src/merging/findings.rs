@@ -29,6 +29,8 @@ pub struct MergeFindings {
     pub different: u64,
     /// The number of values that are older than the policy keeps them.
     pub expired: u64,
+    /// By measurement, the fields whose missing values have another type than values that the node has.
+    pub mixed_fields: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// Values that the node lacks.
@@ -56,6 +58,12 @@ impl MergeFindings {
             if self.lists_series() {
                 add_values(&mut self.series, key, values);
             }
+        }
+        for (measurement, fields) in other.mixed_fields {
+            self.mixed_fields
+                .entry(measurement)
+                .or_default()
+                .extend(fields);
         }
 
         self.different += other.different;

@@ -12,7 +12,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use client::output::{CommandError, warn};
-use storage::backup::{self, Manifest, OldFile, OldFileKind, WalState};
+use storage::backup::{self, CatalogState, Manifest, OldFile, OldFileKind, WalState};
 use storage::{Engine, EngineConfig, StorageError, merge_command, shell_flag};
 use tempfile::TempDir;
 
@@ -59,7 +59,7 @@ impl<'a> OldNode<'a> {
             copies: Vec::new(),
             unread: Vec::new(),
             missing: Vec::new(),
-            is_wal_corrupt: false,
+            is_wal_corrupt: directories.lacks_wal_log()?,
         };
 
         let (mut files, others): (Vec<_>, Vec<_>) = directories
@@ -142,14 +142,14 @@ impl<'a> OldNode<'a> {
         config: &EngineConfig,
         files: &[&'a OldFile],
     ) -> Result<(Engine, Vec<&'a OldFile>), CommandError> {
-        if self.copies.is_empty() {
+        let report = backup::recover_without_files(config)?;
+        if self.copies.is_empty() && report.old_catalog != CatalogState::Intact {
             warn(
                 "warning: there is no intact catalog, so deleted points may appear, renamed databases and measurements \
                  may have their first names, and damage to a file may go undetected and give wrong values",
             );
         }
 
-        let report = backup::recover_without_files(config)?;
         self.is_wal_corrupt |= report.old_wal == WalState::Unreadable;
         self.missing.extend(report.given_up);
 
@@ -259,7 +259,18 @@ impl<'a> OldNode<'a> {
                 merge_command(&format!("{from} --set-aside{arguments}"))
             ));
         }
-        (self.missing.len() + self.unread.len()) as u64 + u64::from(self.is_wal_corrupt)
+        let folders = &self.directories.kept_folders;
+        for folder in folders {
+            let from = shell_flag("from", &folder.to_string_lossy());
+            warn(&format!(
+                "skipped {}, which an earlier repair has moved aside. To read it, run {}",
+                folder.display(),
+                merge_command(&format!("{from}{arguments}"))
+            ));
+        }
+
+        (self.missing.len() + self.unread.len() + folders.len()) as u64
+            + u64::from(self.is_wal_corrupt)
     }
 }
 

@@ -171,11 +171,11 @@ fn merge_commands(files: &[PathBuf], node_dir: &Path, wal_dir: Option<&PathBuf>)
 
 fn print_way_back(kept: &str, node_dir: &Path, wal_dir: &Path, commands: &[String]) {
     print(&format!(
-        "kept: {kept} in {}, and the WAL in {}. To get their points back, start this node, and run:\n  {}\n\
+        "kept: {kept} in {}, and the WAL in {}. To get their points back, start this node, and run {}.\n\
          That lists the points which the node lacks, including deleted ones. If you want them, repeat it with --apply. \
          Then remove the kept directories.\n",
         node_dir.display(),
         wal_dir.display(),
-        commands.join("\n  "),
+        commands.join(" and "),
     ));
 }

@@ -9,12 +9,17 @@ use client::output::{CommandError, format_count};
 use storage::backup::{OldFile, OldFileKind, list_old_files};
 use storage::{BALLAST_FILE, DirectoryLock, LOCK_FILE};
 
+use crate::node_directories::REPLACED_DIR;
 use crate::restore::merge::MergeOptions;
 
 /// The default names of a node's directories.
 const FILES: &str = "files";
 const WAL: &str = "wal";
 const META: &str = "meta";
+/// The beginning of the name of a member's copy of a WAL that its catalog did not name.
+const FOREIGN_WAL: &str = "foreign-";
+/// How RocksDB's `OPTIONS` file names a segment, which only a WAL has.
+const SEGMENT_OPTIONS: &str = "[CFOptions \"segment-";
 
 #[derive(Debug, thiserror::Error)]
 enum Refusal {
@@ -35,6 +40,8 @@ enum Refusal {
         .0.display()
     )]
     InUse(PathBuf),
+    #[error("{} has a WAL and not a catalog: name it with --wal-dir instead of --meta-dir", .0.display())]
+    WalAsCatalog(PathBuf),
 }
 
 /// What a merge reads of a node's directories.
@@ -45,6 +52,8 @@ pub struct OldDirectories {
     pub meta_dir: Option<PathBuf>,
     /// Whether it reads the files that were set aside, instead of all others.
     pub reads_set_aside: bool,
+    /// The folders in which earlier repairs have kept a WAL or data files. Each needs a merge of its own.
+    pub kept_folders: Vec<PathBuf>,
 }
 
 impl OldDirectories {
@@ -63,6 +72,7 @@ impl OldDirectories {
                 wal_dir: None,
                 meta_dir: None,
                 reads_set_aside: true,
+                kept_folders: Vec::new(),
             });
         }
 
@@ -83,7 +93,24 @@ impl OldDirectories {
             return Err(Refusal::Nothing(from).into());
         }
 
+        if let Some(path) = &meta_dir
+            && is_wal(path)?
+        {
+            return Err(Refusal::WalAsCatalog(path.clone()).into());
+        }
+
+        // A WAL has the newer values, and the first merge wins.
+        let mut kept_folders = Vec::new();
+        for directory in wal_dir
+            .iter()
+            .filter(|path| **path != data_dir)
+            .chain([&data_dir])
+        {
+            kept_folders.extend(find_kept_folders(directory)?);
+        }
+
         let directories = Self {
+            kept_folders,
             data_dir,
             files,
             wal_dir,
@@ -108,6 +135,16 @@ impl OldDirectories {
             }
         }
         Ok(())
+    }
+
+    /// Returns true if the WAL has lost the file of its newest entries, which even an empty WAL has.
+    pub fn lacks_wal_log(&self) -> Result<bool, CommandError> {
+        let Some(wal_dir) = &self.wal_dir else {
+            return Ok(false);
+        };
+
+        let is_log = |path: &PathBuf| path.extension().is_some_and(|extension| extension == "log");
+        Ok(!store_files(wal_dir)?.iter().any(is_log))
     }
 
     /// Returns true if the merge tries to read a file.
@@ -147,6 +184,38 @@ fn find_data_files(from: &Path) -> Result<(PathBuf, Vec<OldFile>), CommandError>
     }
 
     Ok((from.to_path_buf(), list_old_files(from)?))
+}
+
+fn find_kept_folders(directory: &Path) -> Result<Vec<PathBuf>, CommandError> {
+    let mut folders = Vec::new();
+    for entry in fs::read_dir(directory).map_err(|error| unreadable(directory, error))? {
+        let entry = entry.map_err(|error| unreadable(directory, error))?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let path = entry.path();
+
+        // A database may have a name like that of a foreign WAL, but has no store.
+        let is_replaced = name.starts_with(REPLACED_DIR) && path.is_dir();
+        let has_wal = (is_replaced || name.starts_with(FOREIGN_WAL)) && has_store(&path)?;
+        if has_wal || is_replaced && !find_data_files(&path)?.1.is_empty() {
+            folders.push(path);
+        }
+    }
+
+    folders.sort_unstable_by(|a, b| b.cmp(a));
+    Ok(folders)
+}
+
+fn is_wal(store: &Path) -> Result<bool, CommandError> {
+    let is_options = |path: &&PathBuf| {
+        path.file_name()
+            .is_some_and(|name| name.to_string_lossy().starts_with("OPTIONS-"))
+    };
+
+    // If such a file is unreadable, the copy of the store says so.
+    Ok(store_files(store)?
+        .iter()
+        .filter(is_options)
+        .any(|path| fs::read_to_string(path).is_ok_and(|text| text.contains(SEGMENT_OPTIONS))))
 }
 
 /// The directory that an option names, or else the first of the usual places that has a store.

@@ -1,12 +1,12 @@
 //! Tells the owner what a merge has found, and decides its exit status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use client::output::{
     CommandError, PartialFailure, escape_line, format_count, format_table, format_time, print, warn,
 };
 use influxql::quote_ident;
-use storage::merging::{MAX_LISTED_SERIES, MergeFindings, MissingValues};
+use storage::merging::{MAX_LISTED_SERIES, MergeFindings};
 
 /// A line names at most this many fields, since a measurement may have thousands.
 const MAX_LISTED_FIELDS: usize = 10;
@@ -68,6 +68,23 @@ impl MergeOutcome {
         }
 
         self.warn_of_what_stays_out();
+        self.warn_of_mixed_types();
+    }
+
+    fn warn_of_mixed_types(&self) {
+        for ((database, policy), findings) in &self.findings {
+            for (measurement, fields) in &findings.mixed_fields {
+                let table = [database, policy, measurement]
+                    .map(|name| quote_ident(name))
+                    .join(".");
+                warn(&escape_line(&format!(
+                    "warning: in {table}, the source's values of {} have another type than the node's. Nothing is \
+                     overwritten, but a query shows only one type, so the node's values may disappear from it: see \
+                     \"Field types\" in docs/compatibility.md. To keep them apart, merge with --db and --as NEW_NAME",
+                    format_fields(fields)
+                )));
+            }
+        }
     }
 
     /// A line for each series, or for each measurement if there are many series.
@@ -95,7 +112,7 @@ impl MergeOutcome {
                     database.clone(),
                     policy.clone(),
                     name.clone(),
-                    format_fields(values),
+                    format_fields(&values.fields),
                     values.count.to_string(),
                     format_time(values.time.first),
                     format_time(values.time.last),
@@ -141,11 +158,15 @@ impl MergeOutcome {
             let points = format_count(self.rejected_points, "point");
             remarks.push(format!("the node has refused {points}"));
         }
-        if !self.applies && self.has_found_anything() {
+        let missing = self.total(MergeFindings::missing);
+        if !self.applies && missing == 0 && self.has_found_anything() {
+            remarks.push("nothing has changed yet. To run the statements above, repeat the command with --apply".to_string());
+        }
+        if !self.applies && missing > 0 {
             remarks.push(format!(
                 "{} would return, and nothing has changed yet. The list includes points that were deleted on purpose, \
                  so check it, and narrow it with --measurement, --tag, --start or --end. Then repeat the command with --apply",
-                format_count(self.total(MergeFindings::missing), "value")
+                format_count(missing, "value")
             ));
         }
 
@@ -156,15 +177,14 @@ impl MergeOutcome {
     }
 }
 
-fn format_fields(values: &MissingValues) -> String {
-    let listed: Vec<&str> = values
-        .fields
+fn format_fields(fields: &BTreeSet<String>) -> String {
+    let listed: Vec<&str> = fields
         .iter()
         .take(MAX_LISTED_FIELDS)
         .map(String::as_str)
         .collect();
 
-    match values.fields.len() - listed.len() {
+    match fields.len() - listed.len() {
         0 => listed.join(","),
         more => format!("{} and {more} more", listed.join(",")),
     }

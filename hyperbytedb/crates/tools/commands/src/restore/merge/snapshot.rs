@@ -18,6 +18,9 @@ use tempfile::TempDir;
 use crate::backup::StoredBackup;
 use crate::store::FileStore;
 
+const OLD_VALUES: &str = "warning: an older file overlaps a skipped one, so values that were overwritten there may return. \
+    No later merge replaces them. If you have an intact source for those times, merge that first";
+
 /// A manifest, and the place of its files.
 pub struct Snapshot<'a> {
     pub manifest: Manifest,
@@ -159,6 +162,15 @@ impl<'a> Snapshot<'a> {
             }
         }
 
+        if self
+            .manifest
+            .tables
+            .iter()
+            .any(|table| may_uncover_old_values(&table.files, damage))
+        {
+            warn(OLD_VALUES);
+        }
+
         for table in &mut self.manifest.tables {
             table.files.retain(|file| !damage.contains_key(&file.path));
         }
@@ -203,6 +215,18 @@ impl<'a> Snapshot<'a> {
         }
         Ok(damage)
     }
+}
+
+/// Returns true if a damaged file may have overwritten values of an intact file of its table.
+fn may_uncover_old_values(files: &[FileEntry], damage: &Damage) -> bool {
+    let (skipped, intact): (Vec<_>, Vec<_>) = files
+        .iter()
+        .partition(|file| damage.contains_key(&file.path));
+    skipped.iter().any(|file| {
+        intact
+            .iter()
+            .any(|other| other.min_version <= file.max_version && other.has_rows(file.time_span()))
+    })
 }
 
 /// Divides a time range into slices in each of which a table has only a few files.
