@@ -282,8 +282,9 @@ fn commands_that_a_forced_restore_prints_bring_back_the_kept_files_and_the_wal()
         .assert_lacks("--meta-dir");
 
     let home = Home::start_in(card.0);
-    let (_, commands) = restore.output.split_once("and run:\n").unwrap();
-    home.follow(commands.lines().nth(1).unwrap());
+    let commands = &restore.output;
+    let (_, second_command) = commands.split_once("` and ").unwrap();
+    home.follow(second_command);
     home.assert_has_exactly(&[&saved, &orphaned]);
     for path in find_files(&home.path("node/files/.replaced-1"), ".kept") {
         fs::remove_file(path).unwrap();
