@@ -12,8 +12,8 @@ use openraft::{Config, ConfigError, SnapshotPolicy};
 use proto::ClusterError;
 use tokio::time::Instant;
 
+use self::members::leadership::may_run_continuous_queries;
 use self::network::RaftConnector;
-use crate::heartbeat::caught_up;
 use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
 use crate::raft::RaftView;
@@ -180,10 +180,7 @@ async fn publish_raft_view(node: &Node, raft: &Raft) {
 
         let may_run_queries = is_leader
             && !node.cluster_id().is_empty()
-            && caught_up::may_run_continuous_queries(
-                &local_introduction(node),
-                &node.live_cluster_peers(),
-            );
+            && may_run_continuous_queries(&local_introduction(node), &node.live_cluster_peers());
 
         let members = to_members(&current.membership_config);
         let leader = current.current_leader.unwrap_or(0);

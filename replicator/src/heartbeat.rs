@@ -5,7 +5,6 @@ pub mod admission;
 pub mod caught_up;
 pub mod introduction;
 pub mod probe;
-pub mod senders;
 pub mod undelivered;
 
 use std::sync::Arc;

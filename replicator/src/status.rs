@@ -220,18 +220,22 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
         .collect()
 }
 
+/// How far this node's clock is ahead of cluster time, if that is more than `cluster.max_clock_skew_ms` either way.
+#[must_use]
+pub fn wrong_clock_ms(node: &Node) -> Option<i64> {
+    let ahead_ms = -node.directory.cluster_offset_ms();
+    (ahead_ms.unsigned_abs() > node.config.cluster.max_clock_skew_ms).then_some(ahead_ms)
+}
+
 /// A warning when this node's clock is wrong.
 #[must_use]
 pub fn clock_skew_warning(node: &Node) -> Option<String> {
-    let offset_ms = node.directory.cluster_offset_ms();
+    let ahead_ms = wrong_clock_ms(node)?;
     let max_skew_ms = node.config.cluster.max_clock_skew_ms;
-    (offset_ms.unsigned_abs() > max_skew_ms).then(|| {
-        format!(
-            "clock: this node's clock is {} ms from cluster time, more than {max_skew_ms} ms \
-             (cluster.max_clock_skew_ms)",
-            -offset_ms
-        )
-    })
+    Some(format!(
+        "clock: this node's clock is {ahead_ms} ms from cluster time, more than {max_skew_ms} ms \
+         (cluster.max_clock_skew_ms)"
+    ))
 }
 
 /// Has the log and the status say so if the node's own name puts the replicator's port on loopback. Blocks while it

@@ -4,21 +4,17 @@
 //! holds new proposals, and asks only a voter that has its last entry. Once it has lost its leadership, the held proposals
 //! go to its successor.
 
-use std::cmp::Reverse;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::{RaftMetrics, ServerState};
-use proto::v1::{CampaignRequest, Member, NodeState};
+use proto::v1::{CampaignRequest, Member};
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use crate::heartbeat::caught_up;
-use crate::heartbeat::introduction::local_introduction;
-use crate::heartbeat::senders::sending_peers;
+use super::leadership::{can_go_on_leading, rank_candidates};
+use super::observe::leadership_view;
 use crate::node::Node;
 use crate::raft::RaftView;
 use crate::raft::types::{Raft, RaftNode};
-use crate::status::clock_skew_warning;
 
 /// The number of times that a handover asks a voter to stand for election.
 const HANDOVER_ATTEMPTS: usize = 4;
@@ -121,23 +117,15 @@ async fn wait_until_leader_can_vote(node: &Node, raft: &Raft) {
     };
 
     let lease = Duration::from_millis(raft.config().election_timeout_max);
-    while elected_at.elapsed() < lease && can_go_on_leading(node) {
+    while elected_at.elapsed() < lease && can_go_on_leading(&leadership_view(node)) {
         sleep(LEASE_POLL_INTERVAL).await;
     }
-}
-
-/// A node that stops cannot wait. If it left without asking a candidate, the others would need a lease and an election
-/// timeout to replace it. A leader without its database, or with a wrong clock, would complete no change while it waited.
-fn can_go_on_leading(node: &Node) -> bool {
-    !node.is_stopping.load(Ordering::Relaxed)
-        && node.database_status.state.borrow().is_some()
-        && clock_skew_warning(node).is_none()
 }
 
 /// Holds proposals until a candidate has deposed this node, for [`MAX_HOLD`] at most. Returns `None` if no candidate has
 /// agreed to stand.
 async fn request_election(node: &Node, raft: &Raft, earlier_requests: usize) -> Option<Heirs> {
-    let candidates = rank_candidates(node, earlier_requests);
+    let candidates = rank_candidates(&leadership_view(node), earlier_requests);
     if candidates.is_empty() {
         return None;
     }
@@ -173,44 +161,6 @@ async fn ask_again(node: &Node, raft: &Raft, heirs: Option<Heirs>) -> bool {
         }
         _ => false,
     }
-}
-
-/// The other voters that are alive, beginning with the best one. Each further request begins with the next voter.
-fn rank_candidates(node: &Node, earlier_requests: usize) -> Vec<Member> {
-    let members = node.raft.view.borrow().members.clone();
-    let mut candidates: Vec<_> = members
-        .into_iter()
-        .filter(|member| member.voter && member.cluster_addr != node.address())
-        .filter_map(|member| {
-            let heartbeat = node.directory.last_heartbeat(&member.cluster_addr)?;
-            let is_alive = heartbeat.received_at.elapsed() <= node.peer_timeout();
-            is_alive.then_some((heartbeat.introduction, member))
-        })
-        .collect();
-
-    // Without a candidate that is known to send, any is worth a try.
-    let senders = sending_peers(node);
-    if candidates
-        .iter()
-        .any(|(_, member)| senders.contains(&member.cluster_addr))
-    {
-        candidates.retain(|(_, member)| senders.contains(&member.cluster_addr));
-    }
-
-    let mut introductions = node.live_cluster_peers();
-    introductions.push(local_introduction(node));
-    candidates.sort_by_key(|(peer, _)| {
-        Reverse((
-            !matches!(peer.state(), NodeState::Draining | NodeState::Leaving),
-            caught_up::is_caught_up(peer, &introductions),
-            peer.is_whole,
-            peer.applied_index,
-        ))
-    });
-
-    let first = earlier_requests.checked_rem(candidates.len()).unwrap_or(0);
-    candidates.rotate_left(first);
-    candidates.into_iter().map(|(_, member)| member).collect()
 }
 
 /// Waits until at least one candidate has this node's last entry, and returns those that have it. Returns `None` if Raft

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use openraft::ChangeMembers;
@@ -13,13 +12,13 @@ use proto::v1::{
 use tokio::time::Instant;
 
 use super::handover::hand_over;
+use super::leadership::{LeaderTimes, handover_reason};
+use super::observe::leadership_view;
 use super::plan::{LiveNode, MembershipStep, MembershipView, next_step};
 use crate::cluster::formation::founding;
 use crate::cluster::formation::task::founding_id;
 use crate::database_monitor::refresh_state;
-use crate::heartbeat::caught_up;
-use crate::heartbeat::introduction::{has_started_raft, local_introduction};
-use crate::heartbeat::senders::sending_peers;
+use crate::heartbeat::introduction::has_started_raft;
 use crate::node::Node;
 use crate::raft::RaftView;
 use crate::raft::types::{Raft, RaftNode};
@@ -28,13 +27,6 @@ use crate::schema::propose;
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const CLUSTER_ID_RETRY_DELAY: Duration = Duration::from_millis(200);
-/// A leader hands over leadership when its database has been silent for this long.
-const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The minimum interval between two handovers. It is needed because the next leader may be no better.
-const MIN_HANDOVER_INTERVAL: Duration = Duration::from_secs(10);
-/// How long a new leader that lacks entries leads before it hands over. The changes that have waited for its election need
-/// this time, because they could run out of their ten seconds during a second election.
-const MIN_TIME_AS_LEADER: Duration = Duration::from_secs(2);
 /// How long the leader waits for every running founder to send a heartbeat, before it removes the absent ones.
 const FOUNDER_GRACE_PERIOD: Duration = Duration::from_secs(10);
 
@@ -69,11 +61,12 @@ pub async fn run(node: Arc<Node>) {
         };
 
         let elected_at = *leader_since.get_or_insert_with(Instant::now);
-        let may_hand_over =
-            last_handover_at.is_none_or(|time| time.elapsed() >= MIN_HANDOVER_INTERVAL);
-        if may_hand_over
-            && let Some(reason) = handover_reason(&node, last_response_at.elapsed(), elected_at)
-        {
+        let times = LeaderTimes {
+            since_election: elected_at.elapsed(),
+            since_handover: last_handover_at.map(|time| time.elapsed()),
+            since_database_response: last_response_at.elapsed(),
+        };
+        if let Some(reason) = handover_reason(&leadership_view(&node), times) {
             tracing::warn!("handing leadership to another node: {reason}");
             last_handover_at = Some(Instant::now());
             hand_over(&node).await;
@@ -105,45 +98,6 @@ pub async fn run(node: Arc<Node>) {
             Err(_) => tracing::warn!("the membership change timed out; checking again"),
         }
     }
-}
-
-/// The reason why another node should lead, if there is one.
-fn handover_reason(
-    node: &Node,
-    database_downtime: Duration,
-    elected_at: Instant,
-) -> Option<String> {
-    if node.is_draining.load(Ordering::Relaxed) {
-        // Keep handing over while draining, because the node chosen last time may not have been elected.
-        return Some("this node is being drained".to_string());
-    }
-    if node.fence_kind() == Some(FenceKind::Leaving) {
-        return Some("this node is leaving the cluster".to_string());
-    }
-    let offset = node.directory.cluster_offset_ms();
-    if offset.unsigned_abs() > node.config.cluster.max_clock_skew_ms {
-        return Some(format!(
-            "this node's clock is {} ms from cluster time",
-            -offset
-        ));
-    }
-    if database_downtime >= DATABASE_TIMEOUT {
-        return Some("the database of this node does not respond".to_string());
-    }
-    if elected_at.elapsed() < MIN_TIME_AS_LEADER {
-        return None;
-    }
-
-    let has_database = node.database_status.state.borrow().is_some();
-    let has_better_peer = caught_up::has_better_peer(
-        &local_introduction(node),
-        &node.live_cluster_peers(),
-        &sending_peers(node),
-    );
-    (has_database && has_better_peer).then(|| {
-        "this node lacks entries that its peers have, so continuous queries would miss points"
-            .to_string()
-    })
 }
 
 async fn assign_cluster_id(node: &Arc<Node>) {
