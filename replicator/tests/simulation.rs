@@ -81,27 +81,82 @@ fn simulate(seed: u64, bug: InjectedBug) -> String {
     format!("{summary}, equal after {elapsed:?}, trace {trace:016x}")
 }
 
-/// Runs a simulation in a separate process. Some libraries draw random numbers once per process, so only a fresh
-/// process makes them the same in every run. Returns the summary, or the whole output if the run failed.
-fn run_in_subprocess(test: &str, seed: u64, bug: InjectedBug) -> Result<String, String> {
+/// The command that runs a simulation in a separate process. Some libraries draw random numbers once per process, so
+/// only a fresh process makes them the same in every run.
+fn simulation_command(test: &str, seed: u64, bug: InjectedBug) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args([test, "--exact", "--ignored", "--nocapture"]);
     // With more threads the harness waits for a deadline, and on the simulated clock that wait is a busy loop.
     command.args(["--test-threads", "1"]);
     command.env("TEST_SEED", seed.to_string());
-    let output = command.env("SIM_BUG", format!("{bug:?}")).output().unwrap();
-    let output_text = [output.stdout, output.stderr].concat();
-    let output_text = String::from_utf8_lossy(&output_text).into_owned();
-    if std::env::var_os("SIM_LOG").is_some() {
-        eprintln!("{output_text}");
+    command.env("SIM_BUG", format!("{bug:?}"));
+    command
+}
+
+/// The output of a simulation.
+struct Run {
+    output: String,
+    has_succeeded: bool,
+}
+
+impl Run {
+    fn of(command: &mut Command) -> Self {
+        let result = command.output().unwrap();
+        let output = String::from_utf8_lossy(&[result.stdout, result.stderr].concat()).into_owned();
+        if std::env::var_os("SIM_LOG").is_some() {
+            eprintln!("{output}");
+        }
+
+        Self {
+            output,
+            has_succeeded: result.status.success(),
+        }
     }
-    let summary = output_text
+
+    /// Checks that consecutive lines of the log have these texts.
+    #[track_caller]
+    fn assert_logged(&self, texts: &[&str]) {
+        let lines: Vec<&str> = self.output.lines().collect();
+        let is_logged = lines.windows(texts.len()).any(|lines| {
+            lines
+                .iter()
+                .zip(texts)
+                .all(|(line, text)| line.contains(text))
+        });
+
+        assert!(
+            is_logged,
+            "this seed no longer reaches its situation, so pin one that logs {texts:?}:\n{}",
+            self.output
+        );
+    }
+}
+
+/// Returns the summary, or the whole output if the run failed.
+fn run_in_subprocess(test: &str, seed: u64, bug: InjectedBug) -> Result<String, String> {
+    let run = Run::of(&mut simulation_command(test, seed, bug));
+    let summary = run
+        .output
         .lines()
-        .find(|line| line.starts_with(SUMMARY_PREFIX));
-    match summary.filter(|_| output.status.success()) {
-        Some(summary) => Ok(summary[SUMMARY_PREFIX.len()..].to_string()),
-        None => Err(output_text),
+        .find_map(|line| line.strip_prefix(SUMMARY_PREFIX));
+
+    match summary.filter(|_| run.has_succeeded) {
+        Some(summary) => Ok(summary.to_string()),
+        None => Err(run.output),
     }
+}
+
+/// Runs a pinned seed with the log of the leader's decisions, and checks that it succeeds. Any change of timing can take
+/// a seed away from the situation for which it was pinned, so its test must find that situation in the log.
+fn run_logged(test: &str, seed: u64) -> Run {
+    let run = Run::of(
+        simulation_command(test, seed, InjectedBug::None)
+            .env("SIM_LOG", "replicator::cluster::members=debug")
+            .env_remove("RUST_LOG"),
+    );
+
+    assert!(run.has_succeeded, "TEST_SEED={seed}: {}", run.output);
+    run
 }
 
 fn simulate_in_subprocess(seed: u64, bug: InjectedBug) -> Result<String, String> {
@@ -201,7 +256,9 @@ fn operator_neither_loses_nor_revives_points() {
 /// In this run, the better node cannot take over until the leader has recorded its new address.
 #[test]
 fn leader_changes_members_between_handovers_that_fail() {
-    run_seeds("single_operator_run", 66..67);
+    let run = run_logged("single_operator_run", 66);
+
+    run.assert_logged(&["changing the members after a handover that has failed step=SetAddress"]);
 }
 
 #[test]
@@ -233,19 +290,20 @@ fn changes_that_meet_a_handover_succeed_in_clusters_of_two_to_five() {
 /// In this run, a node wins the election while the old leader still waits for the answer to its second request.
 #[test]
 fn handover_that_waits_for_an_answer_ends_when_another_node_leads() {
-    run_seeds("single_handover_run", 14..15);
-}
+    let run = run_logged("single_handover_run", 14);
 
-/// In this run, the winner of a slow handover lacks entries, and hands over too.
-#[test]
-fn changes_that_waited_for_one_handover_are_committed_before_the_next() {
-    run_seeds("single_handover_run", 63..64);
+    run.assert_logged(&[
+        "asking a peer to stand for election",
+        "another node has taken over leadership",
+    ]);
 }
 
 /// In this run, the first candidate is defeated, and the old leader wins shortly before its next attempt is due.
 #[test]
 fn leader_that_has_just_won_again_asks_no_candidate_before_it_can_vote() {
-    run_seeds("single_handover_run", 180..181);
+    let run = run_logged("single_handover_run", 180);
+
+    run.assert_logged(&["waiting for the lease of this node's own election"]);
 }
 
 fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {

@@ -65,7 +65,9 @@ pub async fn hand_over(node: &Node) {
     let mut views = node.raft.view.subscribe();
     tokio::select! {
         biased;
-        () = async { drop(views.wait_for(has_other_leader).await) } => {}
+        () = async { drop(views.wait_for(has_other_leader).await) } => {
+            tracing::debug!("another node has taken over leadership");
+        }
         () = make_attempts(node, &raft) => tracing::warn!("no other node has taken over leadership yet"),
     }
 }
@@ -118,6 +120,7 @@ async fn wait_until_leader_can_vote(node: &Node, raft: &Raft) {
 
     let lease = Duration::from_millis(raft.config().election_timeout_max);
     while elected_at.elapsed() < lease && can_go_on_leading(&leadership_view(node)) {
+        tracing::debug!("waiting for the lease of this node's own election");
         sleep(LEASE_POLL_INTERVAL).await;
     }
 }
@@ -215,8 +218,12 @@ async fn ask_one(node: &Node, candidates: &[Member]) -> Option<usize> {
             term,
         };
         let request = node.directory.request(request, CAMPAIGN_TIMEOUT);
+        tracing::debug!(address, "asking a peer to stand for election");
         match client.campaign(request).await {
-            Ok(_) => return Some(index),
+            Ok(_) => {
+                tracing::debug!(address, "the peer has agreed to stand");
+                return Some(index);
+            }
             Err(error) => {
                 tracing::warn!(address, %error, "cannot transfer leadership to this peer");
             }

@@ -66,7 +66,8 @@ pub async fn run(node: Arc<Node>) {
             since_handover: last_handover_at.map(|time| time.elapsed()),
             since_database_response: last_response_at.elapsed(),
         };
-        if let Some(reason) = handover_reason(&leadership_view(&node), times) {
+        let reason_to_hand_over = handover_reason(&leadership_view(&node), times);
+        if let Some(reason) = reason_to_hand_over {
             tracing::warn!("handing leadership to another node: {reason}");
             last_handover_at = Some(Instant::now());
             hand_over(&node).await;
@@ -87,11 +88,16 @@ pub async fn run(node: Arc<Node>) {
         update_member_list(&node).await;
 
         let view = build_view(&node, &raft, elected_at, &seen_raft_ids);
-        let result = tokio::time::timeout(
-            MEMBERSHIP_CHANGE_TIMEOUT,
-            apply_step(&node, &raft, next_step(&view)),
-        )
-        .await;
+        let step = next_step(&view);
+        if reason_to_hand_over.is_some() && step != MembershipStep::Wait {
+            tracing::debug!(
+                ?step,
+                "changing the members after a handover that has failed"
+            );
+        }
+
+        let change = apply_step(&node, &raft, step);
+        let result = tokio::time::timeout(MEMBERSHIP_CHANGE_TIMEOUT, change).await;
         match result {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::warn!("cannot change the cluster membership: {error}"),
