@@ -8,13 +8,13 @@
 mod common;
 mod simulated;
 
-use std::ops::Range;
 use std::process::Command;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use process_tests::random::{seed_or, seeds_from_env};
 use process_tests::setting;
+use simulated::availability::{self, Row};
 use simulated::determinism::run_seeded;
 use simulated::operator::Operator;
 use simulated::{
@@ -224,6 +224,12 @@ fn single_handover_run() {
     run_and_print_summary(handover::run);
 }
 
+#[test]
+#[ignore = "run as a subprocess by the other tests"]
+fn single_availability_run() {
+    run_and_print_summary(availability::run);
+}
+
 fn injected_bug() -> InjectedBug {
     let name = std::env::var("SIM_BUG").unwrap_or_default();
     let mut bugs = InjectedBug::ALL.into_iter();
@@ -306,13 +312,63 @@ fn leader_that_has_just_won_again_asks_no_candidate_before_it_can_vote() {
     run.assert_logged(&["waiting for the lease of this node's own election"]);
 }
 
-fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {
-    let next_seed = AtomicU64::new(first);
+/// The rows in which the healthy majority stands still today, each with the reason.
+const STALLING_ROWS: [(&[u64], &str); 2] = [
+    // The faulty node keeps or wins the leadership, and never hands over.
+    (
+        &[
+            1, 2, 4, 5, 17, 18, 20, 21, 25, 26, 33, 34, 36, 37, 49, 50, 52, 53, 58,
+        ],
+        "no healthy node leads",
+    ),
+    // The healthy leader waits for the faulty node's backlog.
+    (
+        &[
+            3, 11, 12, 13, 19, 27, 28, 29, 35, 43, 44, 45, 51, 59, 60, 61,
+        ],
+        "the leader may run no jobs",
+    ),
+];
+
+/// The rows of `make test`. With three members: a leader that cannot be called, or cannot deliver, a follower that cannot
+/// call its peers, and one that wins an election although its replicator cannot be called.
+const USUAL_ROWS: [u64; 4] = [1, 4, 11, 26];
+
+/// `make sim` runs each row once. With `SIM_ROWS=640`, it runs each row with ten seeds.
+fn availability_seeds() -> Vec<u64> {
+    let is_chosen = ["SIM_SEEDS", "TEST_SEED"]
+        .iter()
+        .any(|name| std::env::var_os(name).is_some());
+    let all_rows = seeds_from_env("SIM_ROWS", Row::COUNT).collect();
+    if is_chosen {
+        return all_rows;
+    }
+
+    setting::size(USUAL_ROWS.to_vec(), all_rows)
+}
+
+#[test]
+fn healthy_majority_changes_the_schema_and_runs_jobs_while_a_fault_lasts() {
+    let mut seeds = availability_seeds();
+    for (rows, reason) in STALLING_ROWS {
+        for seed in seeds.extract_if(.., |seed| rows.contains(&(*seed % Row::COUNT))) {
+            let output = run_in_subprocess("single_availability_run", seed, InjectedBug::None);
+            assert!(
+                output.as_ref().is_err_and(|output| output.contains(reason)),
+                "TEST_SEED={seed} no longer fails with {reason:?}: {output:?}"
+            );
+        }
+    }
+
+    run_seeds("single_availability_run", seeds);
+}
+
+fn run_seeds(test: &str, seeds: impl IntoIterator<Item = u64>) {
+    let seeds: Vec<u64> = seeds.into_iter().collect();
+    let next_index = AtomicUsize::new(0);
     let worker = || {
-        while let Some(seed) =
-            Some(next_seed.fetch_add(1, Ordering::Relaxed)).filter(|seed| *seed < end)
-        {
-            match run_in_subprocess(test, seed, InjectedBug::None) {
+        while let Some(seed) = seeds.get(next_index.fetch_add(1, Ordering::Relaxed)) {
+            match run_in_subprocess(test, *seed, InjectedBug::None) {
                 Ok(summary) => eprintln!("TEST_SEED={seed}: {summary}"),
                 Err(output_text) => panic!("TEST_SEED={seed}: {output_text}"),
             }

@@ -38,6 +38,8 @@ pub struct ClientHistory {
     pub changes: Mutex<BTreeSet<String>>,
     /// The changes that failed with a known outcome, and so must never be applied.
     pub refused_changes: Mutex<BTreeSet<String>>,
+    /// The ids of the nodes on which a change has succeeded.
+    pub changing_nodes: Mutex<BTreeSet<u32>>,
     pub writes: Mutex<Vec<AcknowledgedWrite>>,
     pub change_attempts: AtomicU64,
     pub is_stopped: AtomicBool,
@@ -146,6 +148,11 @@ impl SimulatedMachine {
         if let Err(error) = &result {
             let mut failures = self.history.handovers.failed_changes.lock();
             failures.push((self.model.node_id, error.to_string()));
+        } else {
+            self.history
+                .changing_nodes
+                .lock()
+                .insert(self.model.node_id);
         }
         result.map(drop).map_err(|error| error.code)
     }

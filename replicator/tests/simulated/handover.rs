@@ -14,9 +14,8 @@ use replicator::raft::types::Proposal;
 use replicator::schema::propose::new_request_id;
 use tokio::time::{sleep, timeout};
 
-use super::client::ClientHistory;
-use super::machine::{SimulatedMachine, address};
-use super::{ClusterFault, InjectedBug, SeededRng, SimulatedCluster};
+use super::machine::SimulatedMachine;
+use super::{ClusterFault, SeededRng, SimulatedCluster};
 
 /// Enough to elect a leader, or for a handover and all changes that have met it.
 const ROUND_DURATION: Duration = Duration::from_secs(15);
@@ -176,15 +175,7 @@ pub fn run(seed: u64) -> String {
 }
 
 fn start_distant_cluster(count: usize, seed: u64, rng: &SeededRng) -> SimulatedCluster {
-    let history = ClientHistory {
-        field_count: 2,
-        ..ClientHistory::default()
-    };
-    let mut cluster = SimulatedCluster::with_machines(count, history, seed, InjectedBug::None);
-    let peers: Vec<String> = (0..count).map(|index| address(index, 8086)).collect();
-    for machine in &cluster.machines {
-        machine.config.lock().cluster.peers = peers.join(", ");
-    }
+    let mut cluster = SimulatedCluster::with_members(count, seed);
     cluster.run_for(ROUND_DURATION);
 
     for a in 0..count {

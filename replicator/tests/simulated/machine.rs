@@ -1,8 +1,8 @@
 //! A simulated node: its disks, its clock and its two processes.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -11,17 +11,16 @@ use proto::v1::ListedMember;
 use replicator::app::{App, Environment};
 use replicator::clock::{NodeClock, SystemClock};
 use replicator::config::Config;
+use replicator::node::Node;
 use tokio::sync::watch;
 
 use super::client::ClientHistory;
 use super::injected_bugs::{SimulatedHintStore, SimulatedRaftDisk};
-use super::network::SimulatedSockets;
+use super::network::{DATABASE_PORT, Firewall, SimulatedSockets};
 use super::{InjectedBug, NODES, SeededRng};
 use crate::common::clock::DatabaseClock;
 use crate::common::points::{ConflictRule, Tombstone};
 use crate::common::{DatabaseModel, ModelServer};
-
-const FIRST_PORT: u16 = 8086;
 
 /// A clock that may be wrong.
 #[derive(Default)]
@@ -67,6 +66,9 @@ pub struct SimulatedMachine {
     pub hints: Arc<SimulatedHintStore>,
     pub clock: Arc<SkewedClock>,
     pub(super) raft: Arc<SimulatedRaftDisk>,
+    sockets: SimulatedSockets,
+    /// The state of the replicator that was started last.
+    node: Arc<Mutex<Weak<Node>>>,
     keeps_identity: bool,
     pub(super) rng: Arc<SeededRng>,
     pub(super) history: Arc<ClientHistory>,
@@ -79,15 +81,16 @@ impl SimulatedMachine {
         bug: InjectedBug,
         home: &Path,
         history: &Arc<ClientHistory>,
+        firewall: &Firewall,
     ) -> Self {
         let host = format!("n{}", index + 1);
         let peers = (0..NODES).filter(|other| *other != index);
-        let peers: Vec<String> = peers.map(|other| address(other, FIRST_PORT)).collect();
+        let peers: Vec<String> = peers.map(|other| address(other, DATABASE_PORT)).collect();
         let path_in_home = |name: &str| home.join(&host).join(name).display().to_string();
         let cluster = ClusterConfig {
             enabled: true,
             node_id: index as u32 + 1,
-            cluster_addr: address(index, FIRST_PORT),
+            cluster_addr: address(index, DATABASE_PORT),
             peers: peers.join(", "),
             replicator_addr: format!("{host}:8087"),
             database_grpc_addr: format!("{host}:8088"),
@@ -126,10 +129,19 @@ impl SimulatedMachine {
             hints: Arc::new(SimulatedHintStore::new(bug)),
             clock,
             raft: Arc::new(SimulatedRaftDisk::new(bug)),
+            sockets: SimulatedSockets {
+                host,
+                firewall: firewall.clone(),
+            },
+            node: Arc::default(),
             keeps_identity: bug == InjectedBug::Identity,
             rng: Arc::new(SeededRng::new(seed * 100 + index as u64 + 1)),
             history: history.clone(),
         }
+    }
+
+    pub fn node(&self) -> Arc<Node> {
+        self.node.lock().upgrade().expect("the replicator runs")
     }
 
     pub fn listed(&self) -> ListedMember {
@@ -200,7 +212,7 @@ impl SimulatedMachine {
         loop {
             runs.wait_for(|runs| *runs).await?;
             self.model.syncing_round.fetch_add(1, Ordering::Relaxed);
-            let server = ModelServer::start(config, self.model.clone(), &SimulatedSockets).await;
+            let server = ModelServer::start(config, self.model.clone(), &self.sockets).await;
             tokio::select! {
                 () = self.run_writer() => {}
                 _ = runs.wait_for(|runs| !runs) => {}
@@ -220,9 +232,10 @@ impl SimulatedMachine {
                 raft: self.raft.clone(),
                 random: self.rng.clone(),
                 clock: self.clock.clone(),
-                sockets: Arc::new(SimulatedSockets),
+                sockets: Arc::new(self.sockets.clone()),
             };
             let app = App::start(config.clone(), environment).await?;
+            *self.node.lock() = Arc::downgrade(&app.node);
             tokio::select! {
                 reason = app.wait_for_fatal_error() => return Err(reason.into()),
                 // The process restarts.

@@ -1,5 +1,6 @@
 //! A cluster with a simulated network, simulated time and seeded random numbers.
 
+pub mod availability;
 mod client;
 mod command;
 pub mod determinism;
@@ -28,7 +29,8 @@ pub use injected_bugs::InjectedBug;
 use invariants::wals::{WatermarkChecker, check_acknowledged, check_stored};
 use invariants::{points, schema};
 pub use machine::DiskLoss;
-use machine::SimulatedMachine;
+use machine::{SimulatedMachine, address};
+use network::{DATABASE_PORT, Firewall, Ports};
 
 pub const NODES: usize = 3;
 /// The time within which all nodes must converge after the faults end.
@@ -65,6 +67,10 @@ pub enum ClusterFault {
     /// Cuts a node off from all others.
     Isolate(usize),
     SlowLink(usize, usize, Duration),
+    /// A firewall blocks the connections of all other nodes to these ports of a node.
+    RefuseIncoming(usize, Ports),
+    /// A firewall blocks the connections of a node to these ports of all others.
+    RefuseOutgoing(usize, Ports),
     /// Restores the network and the clocks.
     Heal,
     /// Both processes of a node crash and restart.
@@ -82,6 +88,7 @@ pub enum ClusterFault {
 pub struct SimulatedCluster {
     sim: turmoil::Sim<'static>,
     machines: Vec<SimulatedMachine>,
+    firewall: Firewall,
     history: Arc<ClientHistory>,
     watermarks: WatermarkChecker,
     has_lost_disk: bool,
@@ -116,6 +123,23 @@ impl SimulatedCluster {
         Self::with_machines(NODES, history, seed, bug)
     }
 
+    /// Creates machines that are all each other's peers.
+    fn with_members(count: usize, seed: u64) -> Self {
+        let history = ClientHistory {
+            field_count: 2,
+            ..ClientHistory::default()
+        };
+        let cluster = Self::with_machines(count, history, seed, InjectedBug::None);
+
+        let peers: Vec<String> = (0..count)
+            .map(|index| address(index, DATABASE_PORT))
+            .collect();
+        for machine in &cluster.machines {
+            machine.config.lock().cluster.peers = peers.join(", ");
+        }
+        cluster
+    }
+
     /// Creates machines. The first three are each other's peers.
     fn with_machines(count: usize, history: ClientHistory, seed: u64, bug: InjectedBug) -> Self {
         // Without a real clock, every run would try the same random names. After three collisions with other runs,
@@ -131,7 +155,9 @@ impl SimulatedCluster {
             .simulation_duration(Duration::from_secs(3600))
             .tcp_capacity(100_000)
             .build();
-        let machine = |index| SimulatedMachine::new(index, seed, bug, home.path(), &history);
+        let firewall = Firewall::default();
+        let machine =
+            |index| SimulatedMachine::new(index, seed, bug, home.path(), &history, &firewall);
         let machines: Vec<SimulatedMachine> = (0..count).map(machine).collect();
         for (index, machine) in machines.iter().enumerate() {
             let machine = machine.clone();
@@ -140,6 +166,7 @@ impl SimulatedCluster {
         Self {
             sim,
             machines,
+            firewall,
             history,
             watermarks: WatermarkChecker::default(),
             has_lost_disk: false,
@@ -206,7 +233,18 @@ impl SimulatedCluster {
                 self.sim
                     .set_link_latency(host_name(*a), host_name(*b), *latency);
             }
+            ClusterFault::RefuseIncoming(a, ports) => {
+                for b in others(*a) {
+                    self.firewall.block(&host_name(b), &host_name(*a), *ports);
+                }
+            }
+            ClusterFault::RefuseOutgoing(a, ports) => {
+                for b in others(*a) {
+                    self.firewall.block(&host_name(*a), &host_name(b), *ports);
+                }
+            }
             ClusterFault::Heal => {
+                self.firewall.open();
                 for a in 0..count {
                     if self.machines[a].clock.ahead_ms.load(Ordering::Relaxed) != 0 {
                         self.history.clocks.record_change(a, 0, self.elapsed());
