@@ -164,3 +164,6 @@ mod as_bytes {
         deserializer.deserialize_byte_buf(BytesVisitor)
     }
 }
+
+#[cfg(test)]
+mod tests;
