@@ -150,6 +150,7 @@ impl CheckLimits for v1::Introduction {
         check_limit("peers heard", self.hears.len(), MAX_MEMBERS)?;
         check_limit("peers behind", self.behind.len(), MAX_MEMBERS)?;
         check_limit("undeliverable", self.undeliverable.len(), MAX_MEMBERS)?;
+        check_limit("refusing peers", self.refused_by.len(), MAX_MEMBERS)?;
         check_limit("backlogs", self.backlog_ms.len(), MAX_MEMBERS)?;
         check_limit("seen indexes", self.seen_indexes.len(), MAX_MEMBERS)?;
         check_limit(

@@ -310,6 +310,7 @@ fn build_node(
         replicated_everywhere: AtomicU64::new(0),
         formation_problems: parking_lot::Mutex::default(),
         lost_majority: parking_lot::Mutex::default(),
+        half_alive: parking_lot::Mutex::default(),
         loopback_warning: OnceLock::new(),
         leave: Job::default(),
         config,

@@ -13,6 +13,7 @@ use proto::ClusterError;
 use tokio::time::Instant;
 
 use self::members::leadership::may_run_continuous_queries;
+use self::members::verdicts::VerdictKeeper;
 use self::network::RaftConnector;
 use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
@@ -158,10 +159,11 @@ async fn supervise(node: Arc<Node>, raft: Raft, raft_id: u64) {
     node.alarms.is_outdated.send_replace(true);
 }
 
-/// Publishes the state of Raft while it runs.
+/// Publishes the state of Raft, and the verdicts on its voters, while it runs.
 async fn publish_raft_view(node: &Node, raft: &Raft) {
     let mut metrics = raft.metrics();
     let mut elected_at = None;
+    let mut verdicts = VerdictKeeper::new(node);
     loop {
         let current = metrics.borrow_and_update().clone();
         if current.running_state.is_err() {
@@ -178,9 +180,15 @@ async fn publish_raft_view(node: &Node, raft: &Raft) {
         elected_at.take_if(|_| !is_leader);
         let lacks_majority = is_leader && since_quorum_ack_ms.min(elected_ms) > max_silence_ms;
 
+        verdicts.update();
+        let half_alive = node.half_alive.lock().clone();
         let may_run_queries = is_leader
             && !node.cluster_id().is_empty()
-            && may_run_continuous_queries(&local_introduction(node), &node.live_cluster_peers());
+            && may_run_continuous_queries(
+                &local_introduction(node),
+                &node.live_cluster_peers(),
+                &half_alive,
+            );
 
         let members = to_members(&current.membership_config);
         let leader = current.current_leader.unwrap_or(0);

@@ -9,7 +9,7 @@ pub mod job;
 pub mod replicated_version;
 pub mod sessions;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -64,6 +64,9 @@ pub struct Node {
     pub formation_problems: Mutex<Vec<String>>,
     /// The explanation, while so many members have lost their Raft log that no leader can be elected.
     pub lost_majority: Mutex<Option<String>>,
+    /// The addresses of the members that count as half alive, which may include this node. A verdict may be wrong, so
+    /// nothing that deletes, purges or removes may read it.
+    pub half_alive: Mutex<BTreeSet<String>>,
     /// Set if the replicator's port is on loopback by mistake.
     pub loopback_warning: OnceLock<String>,
     /// This node's own removal from the cluster.

@@ -313,20 +313,13 @@ fn leader_that_has_just_won_again_asks_no_candidate_before_it_can_vote() {
 }
 
 /// The rows in which the healthy majority stands still today, each with the reason.
-const STALLING_ROWS: [(&[u64], &str); 2] = [
+const STALLING_ROWS: [(&[u64], &str); 1] = [
     // The faulty node keeps or wins the leadership, and never hands over.
     (
         &[
             1, 2, 4, 5, 17, 18, 20, 21, 25, 26, 33, 34, 36, 37, 49, 50, 52, 53, 58,
         ],
         "no healthy node leads",
-    ),
-    // The healthy leader waits for the faulty node's backlog.
-    (
-        &[
-            3, 11, 12, 13, 19, 27, 28, 29, 35, 43, 44, 45, 51, 59, 60, 61,
-        ],
-        "the leader may run no jobs",
     ),
 ];
 

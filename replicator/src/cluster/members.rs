@@ -5,3 +5,4 @@ pub mod leadership;
 pub mod observe;
 pub mod plan;
 pub mod task;
+pub mod verdicts;

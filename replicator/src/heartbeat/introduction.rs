@@ -1,5 +1,7 @@
 //! Builds the `Introduction`: the state that a node sends with every heartbeat.
 
+use std::sync::atomic::Ordering;
+
 use proto::PROTOCOL_VERSIONS;
 use proto::limits::MAX_MEMBERS;
 use proto::v1::{ElectionState, FenceKind, Introduction, Protocol, RaftPhase, SeenIndex};
@@ -103,6 +105,7 @@ pub fn local_introduction(node: &Node) -> Introduction {
         database_release,
         election: election_state(node).into(),
         undeliverable: undeliverable_peers(node),
+        refused_by: refusing_peers(node),
     }
 }
 
@@ -133,6 +136,17 @@ fn undeliverable_peers(node: &Node) -> Vec<String> {
     let addresses = node.directory.peers().into_iter().map(|peer| peer.address);
     let failing = addresses.filter(|address| node.replication.delivery_error(address).is_some());
     failing.take(MAX_MEMBERS).collect()
+}
+
+fn refusing_peers(node: &Node) -> Vec<String> {
+    node.replication
+        .pipelines
+        .read()
+        .iter()
+        .filter(|(_, pipeline)| pipeline.is_refused.load(Ordering::Relaxed))
+        .map(|(address, _)| address.clone())
+        .take(MAX_MEMBERS)
+        .collect()
 }
 
 /// The peers that lag so far behind that entries for them are written to the hint log, each with the age in

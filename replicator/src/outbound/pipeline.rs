@@ -292,6 +292,7 @@ impl PeerPipeline {
 
     fn clear_error(&self, warnings: &mut FailureThrottle) {
         *self.state.error.lock() = None;
+        self.state.is_refused.store(false, Ordering::Relaxed);
         warnings.end();
     }
 
@@ -303,6 +304,11 @@ impl PeerPipeline {
         warnings: &mut FailureThrottle,
     ) {
         self.state.failures.fetch_add(1, Ordering::Relaxed);
+        let is_refused = outcome
+            .as_ref()
+            .is_ok_and(|response| response.status >= 500);
+        self.state.is_refused.store(is_refused, Ordering::Relaxed);
+
         let (delay, message) = match outcome {
             Ok(response) => {
                 let message = format!("{} {}", response.status, response.body.trim_end());

@@ -1,6 +1,6 @@
 //! The counters of one peer's pipeline, for status pages and metrics.
 
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use parking_lot::Mutex;
 
@@ -16,4 +16,6 @@ pub struct PipelineState {
     pub rejections: AtomicU64,
     /// The error of the last request; `None` after a success.
     pub error: Mutex<Option<String>>,
+    /// Whether that error is the peer's answer that it cannot store writes now, so that the link is not at fault.
+    pub is_refused: AtomicBool,
 }

@@ -3,7 +3,10 @@
 //!
 //! The rules are pure functions. [`super::observe`] gathers their facts, and [`super::handover`] carries out the decision.
 
+pub mod half_alive;
+
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
@@ -30,8 +33,14 @@ pub struct LeadershipView {
     /// Those of the other live nodes. A voter is among them until it knows its cluster's id.
     pub strangers: Vec<Introduction>,
     pub members: Vec<Member>,
-    /// The peers that have lately sent a heartbeat of their own, and have not just answered those of this node.
+    /// The peers that have sent a heartbeat of their own within two intervals, and have not just answered this node's.
     pub requesters: Vec<String>,
+    /// The peers that have sent or answered a heartbeat within three intervals.
+    pub lately_heard: Vec<String>,
+    /// Those of them that have sent one of their own in that time.
+    pub lately_calling: Vec<String>,
+    /// The members that count as half alive, which may include this node.
+    pub half_alive: BTreeSet<String>,
     pub is_draining: bool,
     pub is_leaving: bool,
     pub is_stopping: bool,
@@ -79,6 +88,16 @@ impl LeadershipView {
     /// The live nodes of this cluster, including this one.
     fn nodes(&self) -> impl Iterator<Item = &Introduction> + Clone {
         self.peers.iter().chain([&self.local])
+    }
+
+    /// Those of them that are not half alive. Only their backlogs are worth waiting for.
+    fn sound_nodes(&self) -> impl Iterator<Item = &Introduction> {
+        self.nodes()
+            .filter(|node| !self.half_alive.contains(&sender_address(node)))
+    }
+
+    fn is_local(&self, address: &str) -> bool {
+        sender_address(&self.local) == address
     }
 }
 
@@ -146,7 +165,7 @@ pub fn rank_candidates(view: &LeadershipView, earlier_requests: usize) -> Vec<Me
     candidates.sort_by_key(|(peer, _)| {
         Reverse((
             !matches!(peer.state(), NodeState::Draining | NodeState::Leaving),
-            is_caught_up(peer, view.nodes()),
+            is_caught_up(peer, view.sound_nodes()),
             peer.is_whole,
             peer.applied_index,
         ))
@@ -174,25 +193,40 @@ fn prefer(candidates: &mut Vec<(&Introduction, &Member)>, is_preferred: impl Fn(
 /// silent node that it lacks. It must also be complete itself, unless no peer is: the missing entries may then never
 /// arrive, so one node runs the queries anyway.
 ///
+/// A half-alive peer counts as one that is down: its backlog may never arrive, and it will not lead instead.
+///
 /// This takes no [`LeadershipView`], because the leader asks at every change of Raft's state.
 #[must_use]
-pub fn may_run_continuous_queries(local: &Introduction, peers: &[Introduction]) -> bool {
-    let has_complete_peer = peers.iter().any(|other| other.is_whole);
-    // A database of an earlier release cannot record these entries as a gap, so they would never arrive.
+pub fn may_run_continuous_queries(
+    local: &Introduction,
+    peers: &[Introduction],
+    half_alive: &BTreeSet<String>,
+) -> bool {
+    let sound_peers = || {
+        peers
+            .iter()
+            .filter(|peer| !half_alive.contains(&sender_address(peer)))
+    };
+    let has_complete_peer = sound_peers().any(|other| other.is_whole);
+
+    // A database of an earlier release cannot record these entries as a gap, so they would never arrive. All peers
+    // count here, as they do when the gap is opened. Otherwise the queries would wait for a gap that is never opened.
     let awaits_silent_origin =
         !local.database_release.is_empty() && !undelivered(local, peers).is_empty();
 
-    (local.is_whole || !has_complete_peer) && !is_behind(local, peers) && !awaits_silent_origin
+    (local.is_whole || !has_complete_peer)
+        && !is_behind(local, sound_peers())
+        && !awaits_silent_origin
 }
 
 /// Whether this node lacks entries while at least one peer is caught up, and can send.
 fn has_better_peer(view: &LeadershipView) -> bool {
     let senders = sending_peers(view);
     let is_better = |peer: &Introduction| {
-        is_caught_up(peer, view.nodes()) && senders.contains(&sender_address(peer))
+        is_caught_up(peer, view.sound_nodes()) && senders.contains(&sender_address(peer))
     };
 
-    !is_caught_up(&view.local, &view.peers) && view.peers.iter().any(is_better)
+    !is_caught_up(&view.local, view.sound_nodes()) && view.peers.iter().any(is_better)
 }
 
 /// The addresses of the live peers that can send.

@@ -11,12 +11,12 @@ const SETTLED: LeaderTimes = LeaderTimes {
     since_database_response: Duration::ZERO,
 };
 
-fn addresses(names: &[&str]) -> Vec<String> {
+pub(super) fn addresses(names: &[&str]) -> Vec<String> {
     names.iter().map(ToString::to_string).collect()
 }
 
 /// The view of node `a` in a cluster without faults.
-fn healthy_leader_of(count: usize) -> LeadershipView {
+pub(super) fn healthy_leader_of(count: usize) -> LeadershipView {
     let all = &ADDRESSES[..count];
     let introduce = |address: &&str| Introduction {
         sender: Some(Sender {
@@ -26,6 +26,11 @@ fn healthy_leader_of(count: usize) -> LeadershipView {
         log_id: 1,
         is_whole: true,
         database_release: "1".into(),
+        hears: all
+            .iter()
+            .filter(|other| *other != address)
+            .map(ToString::to_string)
+            .collect(),
         ..Introduction::default()
     };
     let voter = |address: &&str| Member {
@@ -40,6 +45,9 @@ fn healthy_leader_of(count: usize) -> LeadershipView {
         strangers: Vec::new(),
         members: all.iter().map(voter).collect(),
         requesters: addresses(&all[1..]),
+        lately_heard: addresses(&all[1..]),
+        lately_calling: addresses(&all[1..]),
+        half_alive: BTreeSet::new(),
         is_draining: false,
         is_leaving: false,
         is_stopping: false,
@@ -49,7 +57,7 @@ fn healthy_leader_of(count: usize) -> LeadershipView {
 }
 
 impl LeadershipView {
-    fn node_mut(&mut self, address: &str) -> &mut Introduction {
+    pub(super) fn node_mut(&mut self, address: &str) -> &mut Introduction {
         self.peers
             .iter_mut()
             .chain([&mut self.local])
@@ -73,7 +81,7 @@ fn ranking(view: &LeadershipView, earlier_requests: usize) -> Vec<String> {
 }
 
 fn may_run_jobs(view: &LeadershipView) -> bool {
-    may_run_continuous_queries(&view.local, &view.peers)
+    may_run_continuous_queries(&view.local, &view.peers, &view.half_alive)
 }
 
 #[test]
@@ -317,4 +325,52 @@ fn incomplete_leader_runs_jobs_only_if_no_peer_is_complete() {
     view.node_mut("b").is_whole = false;
     assert!(may_run_jobs(&view));
     assert!(!has_better_peer(&view));
+}
+
+/// The view of a leader of three, beside the half-alive member `c`, which has a backlog for both others.
+fn leader_beside_half_alive_member() -> LeadershipView {
+    let mut view = healthy_leader_of(3);
+    view.node_mut("c").behind = addresses(&["a", "b"]);
+    view.half_alive.insert("c".into());
+    view
+}
+
+#[test]
+fn leader_stays_and_runs_jobs_despite_the_backlog_of_a_half_alive_member() {
+    let view = leader_beside_half_alive_member();
+
+    assert!(may_run_jobs(&view));
+    assert_eq!(handover_reason(&view, SETTLED), None);
+}
+
+#[test]
+fn backlog_of_a_sound_peer_still_counts_beside_a_half_alive_member() {
+    let mut view = leader_beside_half_alive_member();
+    view.node_mut("b").behind = addresses(&["a"]);
+    view.requesters = addresses(&["b"]);
+
+    assert!(!may_run_jobs(&view));
+    assert!(has_better_peer(&view));
+}
+
+#[test]
+fn incomplete_leader_runs_jobs_if_its_only_complete_peer_is_half_alive() {
+    let mut view = leader_beside_half_alive_member();
+    view.local.is_whole = false;
+    view.node_mut("b").is_whole = false;
+
+    assert!(may_run_jobs(&view));
+}
+
+#[test]
+fn wal_of_a_half_alive_member_is_not_taken_for_that_of_a_silent_origin() {
+    let mut view = leader_beside_half_alive_member();
+    view.node_mut("c").log_id = 7;
+    view.node_mut("b").watermarks.push(Watermark {
+        origin_node: 3,
+        log_id: 7,
+        position: 1,
+    });
+
+    assert!(may_run_jobs(&view));
 }
