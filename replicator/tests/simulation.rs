@@ -230,6 +230,12 @@ fn single_availability_run() {
     run_and_print_summary(availability::run);
 }
 
+#[test]
+#[ignore = "run as a subprocess by the other tests"]
+fn single_control_run() {
+    run_and_print_summary(availability::run_control);
+}
+
 fn injected_bug() -> InjectedBug {
     let name = std::env::var("SIM_BUG").unwrap_or_default();
     let mut bugs = InjectedBug::ALL.into_iter();
@@ -312,17 +318,6 @@ fn leader_that_has_just_won_again_asks_no_candidate_before_it_can_vote() {
     run.assert_logged(&["waiting for the lease of this node's own election"]);
 }
 
-/// The rows in which the healthy majority stands still today, each with the reason.
-const STALLING_ROWS: [(&[u64], &str); 1] = [
-    // The faulty node keeps or wins the leadership, and never hands over.
-    (
-        &[
-            1, 2, 4, 5, 17, 18, 20, 21, 25, 26, 33, 34, 36, 37, 49, 50, 52, 53, 58,
-        ],
-        "no healthy node leads",
-    ),
-];
-
 /// The rows of `make test`. With three members: a leader that cannot be called, or cannot deliver, a follower that cannot
 /// call its peers, and one that wins an election although its replicator cannot be called.
 const USUAL_ROWS: [u64; 4] = [1, 4, 11, 26];
@@ -342,18 +337,12 @@ fn availability_seeds() -> Vec<u64> {
 
 #[test]
 fn healthy_majority_changes_the_schema_and_runs_jobs_while_a_fault_lasts() {
-    let mut seeds = availability_seeds();
-    for (rows, reason) in STALLING_ROWS {
-        for seed in seeds.extract_if(.., |seed| rows.contains(&(*seed % Row::COUNT))) {
-            let output = run_in_subprocess("single_availability_run", seed, InjectedBug::None);
-            assert!(
-                output.as_ref().is_err_and(|output| output.contains(reason)),
-                "TEST_SEED={seed} no longer fails with {reason:?}: {output:?}"
-            );
-        }
-    }
+    run_seeds("single_availability_run", availability_seeds());
+}
 
-    run_seeds("single_availability_run", seeds);
+#[test]
+fn nobody_counts_as_half_alive_if_all_nodes_or_none_have_a_majority() {
+    run_seeds("single_control_run", seeds_from_env("SIM_ROWS", 3));
 }
 
 fn run_seeds(test: &str, seeds: impl IntoIterator<Item = u64>) {

@@ -91,10 +91,84 @@ pub fn run(seed: u64) -> String {
     let healthy: Vec<usize> = (0..row.members).filter(|index| *index != faulty).collect();
     assert_progress_of(&mut cluster, &healthy);
 
+    let faulty_address = cluster.machines[faulty].listed().cluster_addr;
+    for index in healthy {
+        let accused = half_alive(&cluster, index);
+        assert!(
+            accused.iter().all(|address| *address == faulty_address),
+            "a healthy member counts as half alive: {accused:?}"
+        );
+    }
+
     cluster.machines[faulty].runs_database.send_replace(true);
     cluster.machines[faulty].runs_replicator.send_replace(true);
     cluster.converge();
     format!("{row:?}: {}", cluster.summary())
+}
+
+/// A fault for which no single member is to blame.
+#[derive(Debug, Clone, Copy)]
+enum Control {
+    DatabasePortRefusedEverywhere,
+    LinkBetweenFollowersCut,
+    /// Only the leader takes writes, so the followers have nothing to deliver to each other.
+    FollowersWithFullDisks,
+}
+
+/// Runs the seed's control, and returns a summary. Panics if any node takes a member for half alive.
+pub fn run_control(seed: u64) -> String {
+    let control = [
+        Control::DatabasePortRefusedEverywhere,
+        Control::LinkBetweenFollowersCut,
+        Control::FollowersWithFullDisks,
+    ][seed as usize % 3];
+    let mut cluster = SimulatedCluster::with_members(3, seed);
+    cluster.run_for(STARTING_TIME);
+
+    let leader = find_leader(&cluster);
+    let followers = [(leader + 1) % 3, (leader + 2) % 3];
+    match control {
+        Control::DatabasePortRefusedEverywhere => {
+            for index in 0..3 {
+                cluster.inject(&ClusterFault::RefuseIncoming(index, Ports::Database));
+            }
+        }
+        Control::LinkBetweenFollowersCut => {
+            cluster.inject(&ClusterFault::Partition(followers[0], followers[1]));
+        }
+        Control::FollowersWithFullDisks => {
+            // The followers deliver their last writes to each other first.
+            cluster.stop_clients();
+            cluster.run_for(PAUSING_TIME);
+            set_reject_status(&cluster, &followers, 503);
+            cluster.history.is_stopped.store(false, Ordering::Relaxed);
+        }
+    }
+
+    let end = cluster.elapsed() + WATCHING_TIME;
+    while cluster.elapsed() < end {
+        cluster.run_for(CHECK_INTERVAL);
+        for index in 0..3 {
+            assert_eq!(half_alive(&cluster, index), [""; 0], "{control:?}");
+        }
+    }
+
+    set_reject_status(&cluster, &followers, 0);
+    cluster.converge();
+    format!("{control:?}: {}", cluster.summary())
+}
+
+fn set_reject_status(cluster: &SimulatedCluster, indexes: &[usize], status: u16) {
+    for index in indexes {
+        let reject_status = &cluster.machines[*index].model.reject_status;
+        reject_status.store(status, Ordering::Relaxed);
+    }
+}
+
+/// The members that a node takes for half alive.
+fn half_alive(cluster: &SimulatedCluster, index: usize) -> Vec<String> {
+    let node = cluster.machines[index].node();
+    node.half_alive.lock().iter().cloned().collect()
 }
 
 fn pause_changes(cluster: &SimulatedCluster, are_paused: bool) {

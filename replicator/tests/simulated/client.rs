@@ -60,7 +60,8 @@ impl SimulatedMachine {
         loop {
             tokio::time::sleep(Duration::from_millis(self.rng.below(400))).await;
             let has_database = self.model.disk.lock().schema_since_ms != 0;
-            let takes_writes = self.model.member_state().allows(Duty::WritePoints);
+            let takes_writes = self.model.member_state().allows(Duty::WritePoints)
+                && self.model.reject_status.load(Ordering::Relaxed) == 0;
             if self.history.is_stopped.load(Ordering::Relaxed) {
                 continue;
             }

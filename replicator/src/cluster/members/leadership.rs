@@ -20,8 +20,8 @@ use crate::heartbeat::undelivered::undelivered;
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The minimum interval between two handovers. It is needed because the next leader may be no better.
 const MIN_HANDOVER_INTERVAL: Duration = Duration::from_secs(10);
-/// How long a new leader that lacks entries leads before it hands over. The changes that have waited for its election need
-/// this time, because they could run out of their ten seconds during a second election.
+/// How long a new leader that lacks entries, or is half alive, leads before it hands over. The changes that have waited
+/// for its election need this time, because they could run out of their ten seconds during a second election.
 const MIN_TIME_AS_LEADER: Duration = Duration::from_secs(2);
 
 /// What a node knows about itself and the others at one moment.
@@ -65,6 +65,7 @@ pub enum HandoverReason {
     Leaving,
     WrongClock { offset_ms: i64 },
     SilentDatabase,
+    HalfAlive,
     LacksEntries,
 }
 
@@ -77,6 +78,7 @@ impl fmt::Display for HandoverReason {
                 write!(f, "this node's clock is {offset_ms} ms from cluster time")
             }
             Self::SilentDatabase => f.write_str("the database of this node does not respond"),
+            Self::HalfAlive => f.write_str("this node is half alive"),
             Self::LacksEntries => f.write_str(
                 "this node lacks entries that its peers have, so continuous queries would miss points",
             ),
@@ -129,6 +131,10 @@ pub fn handover_reason(view: &LeadershipView, times: LeaderTimes) -> Option<Hand
         return None;
     }
 
+    if view.half_alive.contains(&sender_address(&view.local)) {
+        return Some(HandoverReason::HalfAlive);
+    }
+
     (view.has_database && has_better_peer(view)).then_some(HandoverReason::LacksEntries)
 }
 
@@ -158,8 +164,11 @@ pub fn rank_candidates(view: &LeadershipView, earlier_requests: usize) -> Vec<Me
         })
         .collect();
 
-    // Without a candidate that is known to send, any is worth a try.
+    // Without a sound candidate, or one that is known to send, any is worth a try.
     let senders = sending_peers(view);
+    prefer(&mut candidates, |address| {
+        !view.half_alive.contains(address)
+    });
     prefer(&mut candidates, |address| senders.contains(address));
 
     candidates.sort_by_key(|(peer, _)| {
@@ -219,11 +228,14 @@ pub fn may_run_continuous_queries(
         && !awaits_silent_origin
 }
 
-/// Whether this node lacks entries while at least one peer is caught up, and can send.
+/// Whether this node lacks entries while at least one peer is caught up, can send, and is not half alive.
 fn has_better_peer(view: &LeadershipView) -> bool {
     let senders = sending_peers(view);
     let is_better = |peer: &Introduction| {
-        is_caught_up(peer, view.sound_nodes()) && senders.contains(&sender_address(peer))
+        let address = sender_address(peer);
+        is_caught_up(peer, view.sound_nodes())
+            && senders.contains(&address)
+            && !view.half_alive.contains(&address)
     };
 
     !is_caught_up(&view.local, view.sound_nodes()) && view.peers.iter().any(is_better)
@@ -244,7 +256,7 @@ fn sending_peers(view: &LeadershipView) -> Vec<String> {
 }
 
 /// Whether `sender` cannot deliver to a node that a third one reaches. If none does, the receiver is at fault. This shows
-/// a failure of new connections while the old one still carries heartbeats.
+/// a failure of new connections while the old one still carries heartbeats, and acts before the sender counts as half alive.
 fn fails_alone(sender: &Introduction, view: &LeadershipView) -> bool {
     // A node whose database is down has nothing to deliver, and takes nothing.
     let running = || view.nodes().filter(|node| node.log_id != 0);

@@ -374,3 +374,39 @@ fn wal_of_a_half_alive_member_is_not_taken_for_that_of_a_silent_origin() {
 
     assert!(may_run_jobs(&view));
 }
+
+#[test]
+fn half_alive_leader_hands_over_once_it_has_led_for_two_seconds() {
+    let mut view = healthy_leader_of(3);
+    view.half_alive.insert("a".into());
+    let just_elected = LeaderTimes {
+        since_election: Duration::from_secs(1),
+        ..SETTLED
+    };
+
+    assert_eq!(handover_reason(&view, just_elected), None);
+    assert_eq!(
+        handover_reason(&view, SETTLED),
+        Some(HandoverReason::HalfAlive)
+    );
+}
+
+#[test]
+fn half_alive_member_is_no_better_peer_although_it_has_all_points() {
+    let mut view = leader_beside_half_alive_member();
+    view.local.is_whole = false;
+    view.node_mut("b").is_whole = false;
+
+    assert!(!has_better_peer(&view));
+}
+
+#[test]
+fn half_alive_member_is_a_candidate_only_if_there_is_no_other() {
+    let mut view = leader_beside_half_alive_member();
+    view.requesters = addresses(&["c"]);
+    assert_eq!(ranking(&view, 0), ["b"]);
+    assert_eq!(ranking(&view, 1), ["b"]);
+
+    view.peers.remove(0);
+    assert_eq!(ranking(&view, 0), ["c"]);
+}
