@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use proto::v1::{Clock, PeerProgress, ProgressUpdate, Role};
+use proto::v1::{Clock, PeerProgress, ProgressUpdate, ReadinessLag, Role};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
+use super::backlog;
+use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
 use crate::replication::shared::SharedQueue;
 use crate::replication::state::PeerCursor;
@@ -71,18 +73,11 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
         {
             let peer = &heartbeat.introduction;
             runs_settled_ns = runs_settled_ns.max(peer.runs_settled_ns);
-            let mut backlogs = peer.behind.iter().zip(&peer.backlog_ms);
-            if let Some((_, age_ms)) = backlogs.find(|(behind, _)| *behind == node.address())
-                && heartbeat.received_at.elapsed() <= peer_timeout
-            {
-                backlog_ms = (*age_ms).max(backlog_ms);
+            if heartbeat.received_at.elapsed() <= peer_timeout {
+                backlog_ms = backlog_ms.max(backlog::incoming_ms(node.address(), [peer]));
             }
         }
 
-        let choose_id = |heartbeat_id: Option<u64>, response_id: u64| match response_id {
-            0 => heartbeat_id.unwrap_or(0),
-            response_id => response_id,
-        };
         let (node_id, db_id) = state.map_or((0, 0), |state| {
             (
                 state.node_id.load(Ordering::Relaxed),
@@ -121,6 +116,8 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
     let peers = cursors.into_iter().map(peer_progress);
     let peers = peers.take(proto::limits::MAX_MEMBERS).collect();
 
+    // This borrows the view too, so it must come first.
+    let readiness_lag = readiness_lag(node);
     let view = node.raft.view.borrow();
     let member_count = match view.members.len() {
         0 => node.seeds.addresses.len(),
@@ -148,5 +145,27 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
         replicated_below: node.replicated_everywhere.load(Ordering::Relaxed),
         runs_settled_ns,
         backlog_ms,
+        readiness_lag,
     }
+}
+
+/// A peer's id from its last response to a delivery, or else from its last heartbeat; 0 if there was neither.
+fn choose_id(heartbeat_id: Option<u64>, response_id: u64) -> u64 {
+    match response_id {
+        0 => heartbeat_id.unwrap_or(0),
+        response_id => response_id,
+    }
+}
+
+fn readiness_lag(node: &Node) -> Option<ReadinessLag> {
+    let half_alive = node.half_alive.lock().clone();
+    if half_alive.is_empty() {
+        return None;
+    }
+
+    Some(backlog::readiness_lag(
+        &local_introduction(node),
+        &node.live_cluster_peers(),
+        &half_alive,
+    ))
 }

@@ -114,7 +114,7 @@ impl HealthProbe<'_> {
         if !is_excused
             && let Some(cluster) = self.cluster
             && let Some(max_lag) = max_lag
-            && let Some(reason) = cluster.staleness(max_lag).await
+            && let Some(reason) = cluster.excessive_lag(max_lag).await
         {
             return Ok(self.verdict(Some(reason)));
         }

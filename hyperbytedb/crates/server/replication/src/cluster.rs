@@ -58,6 +58,8 @@ pub struct ReplicatorProgress {
     pub replicated_below: Version,
     /// The age of the oldest write that a responding peer has yet to deliver to this node; zero for ordinary lag.
     pub backlog: Duration,
+    /// Set while a member is half alive. Only the check for lag reads it, because copies and backups need all points.
+    pub readiness_lag: Option<proto::v1::ReadinessLag>,
 }
 
 /// This node's view of its cluster.

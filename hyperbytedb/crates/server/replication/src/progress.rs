@@ -52,6 +52,7 @@ async fn apply_update(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<
         progress.lease_until = lease_until;
         progress.synced_percent = update.synced_percent;
         progress.backlog = Duration::from_millis(update.backlog_ms);
+        progress.readiness_lag = update.readiness_lag;
         progress.replicated_below = Version(update.replicated_below);
         progress.consumed_bytes = progress.consumed_bytes.max(update.consumed);
         if is_current_wal {

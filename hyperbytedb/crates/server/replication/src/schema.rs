@@ -102,25 +102,49 @@ impl Cluster {
 
     /// Says why this node may lack changes or writes that are older than `max_lag`. `None` if it has no such reason.
     pub async fn staleness(&self, max_lag: Duration) -> Option<String> {
-        let confirmed_at = *self.read_index.confirmed_at.lock();
-        if confirmed_at.is_none_or(|time| time.elapsed() >= max_lag)
-            && let Err(error) = self.catch_up().await
-        {
-            let duration = match confirmed_at {
-                Some(time) => format!("for {} s", time.elapsed().as_secs()),
-                None => "since it started".to_string(),
-            };
+        if let Some(reason) = self.schema_staleness(max_lag).await {
+            return Some(reason);
+        }
+
+        backlog_staleness(self.progress.borrow().backlog, max_lag)
+    }
+
+    /// Says why a proxy that tolerates `max_lag` should not use this node. Unlike in [`Cluster::staleness`], the writes
+    /// that a half-alive member cannot deliver count against that member, and not against the nodes that lack them.
+    pub async fn excessive_lag(&self, max_lag: Duration) -> Option<String> {
+        let readiness_lag = self.progress.borrow().readiness_lag;
+        let Some(lag) = readiness_lag else {
+            return self.staleness(max_lag).await;
+        };
+
+        let undelivered = Duration::from_millis(lag.outgoing_ms);
+        if undelivered > max_lag {
             return Some(format!(
-                "this node may be stale: it has been cut off from its cluster {duration} ({error})"
+                "this node is half alive: it has yet to deliver writes that are up to {} s old; \
+                 `hyperbytedb cluster status` says what to do",
+                undelivered.as_secs()
             ));
         }
-        let backlog = self.progress.borrow().backlog;
-        (backlog > max_lag).then(|| {
-            format!(
-                "this node is stale: a peer has yet to deliver writes that are up to {} s old",
-                backlog.as_secs()
-            )
-        })
+
+        self.schema_staleness(max_lag)
+            .await
+            .or_else(|| backlog_staleness(Duration::from_millis(lag.incoming_ms), max_lag))
+    }
+
+    async fn schema_staleness(&self, max_lag: Duration) -> Option<String> {
+        let confirmed_at = *self.read_index.confirmed_at.lock();
+        if confirmed_at.is_some_and(|time| time.elapsed() < max_lag) {
+            return None;
+        }
+
+        let error = self.catch_up().await.err()?;
+        let duration = match confirmed_at {
+            Some(time) => format!("for {} s", time.elapsed().as_secs()),
+            None => "since it started".to_string(),
+        };
+        Some(format!(
+            "this node may be stale: it has been cut off from its cluster {duration} ({error})"
+        ))
     }
 
     /// Waits until this node has applied the index that `read_index` requests, and records that it was current.
@@ -217,4 +241,13 @@ impl Cluster {
                 error => error,
             })
     }
+}
+
+fn backlog_staleness(backlog: Duration, max_lag: Duration) -> Option<String> {
+    (backlog > max_lag).then(|| {
+        format!(
+            "this node is stale: a peer has yet to deliver writes that are up to {} s old",
+            backlog.as_secs()
+        )
+    })
 }
