@@ -311,6 +311,7 @@ fn build_node(
         formation_problems: parking_lot::Mutex::default(),
         lost_majority: parking_lot::Mutex::default(),
         half_alive: parking_lot::Mutex::default(),
+        half_alive_warnings: parking_lot::Mutex::default(),
         loopback_warning: OnceLock::new(),
         leave: Job::default(),
         config,

@@ -67,6 +67,8 @@ pub struct Node {
     /// The addresses of the members that count as half alive, which may include this node. A verdict may be wrong, so
     /// nothing that deletes, purges or removes may read it.
     pub half_alive: Mutex<BTreeSet<String>>,
+    /// A message for each of them whose fault still lasts.
+    pub half_alive_warnings: Mutex<Vec<String>>,
     /// Set if the replicator's port is on loopback by mistake.
     pub loopback_warning: OnceLock<String>,
     /// This node's own removal from the cluster.

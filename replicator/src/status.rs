@@ -307,6 +307,7 @@ pub fn current_problems(node: &Node) -> Vec<String> {
     problems.extend(node.loopback_warning.get().cloned());
     problems.extend(node.formation_problems.lock().iter().cloned());
     problems.extend(node.lost_majority.lock().clone());
+    problems.extend(node.half_alive_warnings.lock().iter().cloned());
     problems.extend(undelivered_warning(node));
     problems.extend(sync_warnings(node));
     problems.extend(clock_skew_warning(node));

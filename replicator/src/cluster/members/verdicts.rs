@@ -1,4 +1,4 @@
-//! Keeps this node's verdicts on half-alive members up to date.
+//! Keeps this node's verdicts on half-alive members up to date, and names those members.
 //!
 //! Followers do this too, so that a new leader need not wait for a verdict again. The leader's task cannot do the work,
 //! because a handover holds that task up for seconds.
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::leadership::half_alive::{Verdicts, ailing_voters};
+use super::leadership::half_alive::{Ailment, Verdicts, ailing_voters};
 use super::observe::{heartbeat_intervals, leadership_view};
 use crate::node::Node;
 
@@ -48,13 +48,61 @@ impl<'a> VerdictKeeper<'a> {
         let patience = heartbeat_intervals(node, PATIENCE_INTERVALS).max(MIN_PATIENCE);
         let ailing = ailing_voters(&leadership_view(node));
         let addresses = ailing.keys().cloned().collect();
-        self.verdicts.update(&addresses, now, patience);
+        for address in self.verdicts.update(&addresses, now, patience) {
+            match ailing.get(&address) {
+                Some(ailment) => tracing::warn!("{}", warning(node, &address, *ailment)),
+                None => tracing::info!("{address} no longer counts as half alive"),
+            }
+        }
+
+        // A verdict outlasts its fault, but the advice to repair that fault must not.
+        let warnings = ailing
+            .iter()
+            .filter(|(address, _)| self.verdicts.half_alive().contains(*address))
+            .map(|(address, ailment)| warning(node, address, *ailment))
+            .collect();
         *node.half_alive.lock() = self.verdicts.half_alive().clone();
+        *node.half_alive_warnings.lock() = warnings;
     }
 }
 
 impl Drop for VerdictKeeper<'_> {
     fn drop(&mut self) {
         self.node.half_alive.lock().clear();
+        self.node.half_alive_warnings.lock().clear();
     }
+}
+
+fn warning(node: &Node, address: &str, ailment: Ailment) -> String {
+    let remedy = match ailment {
+        Ailment::SilentDatabase => "Start its database",
+        Ailment::RefusedWrites => "Remove the reason why its database refuses writes",
+        Ailment::BrokenLinks => "Repair its network or its certificates",
+    };
+    let evidence = match failed_delivery(node, address) {
+        Some((receiver, error)) => {
+            format!("This node's last delivery to {receiver} has failed: {error}")
+        }
+        None => "`hyperbytedb cluster status` on the other nodes shows their errors".to_string(),
+    };
+
+    format!(
+        "{address} is half alive: it answers heartbeats, but cannot work with a majority of the members, so \
+         continuous queries, tasks and alerts run without its latest points. {remedy}, or stop both of its \
+         services. {evidence}"
+    )
+}
+
+/// The receiver and the error of a delivery that has failed between this node and the member, which may be this node.
+fn failed_delivery(node: &Node, address: &str) -> Option<(String, String)> {
+    let receivers = if address == node.address() {
+        node.directory.heard_within(node.peer_timeout())
+    } else {
+        vec![address.to_string()]
+    };
+
+    receivers.into_iter().find_map(|receiver| {
+        let error = node.replication.delivery_error(&receiver)?;
+        Some((receiver, error))
+    })
 }
