@@ -76,14 +76,20 @@ impl Drop for VerdictKeeper<'_> {
 fn warning(node: &Node, address: &str, ailment: Ailment) -> String {
     let remedy = match ailment {
         Ailment::SilentDatabase => "Start its database",
-        Ailment::RefusedWrites => "Remove the reason why its database refuses writes",
+        Ailment::RefusedWrites => {
+            // A member that cannot be called misses schema changes, and then refuses the writes that depend on them.
+            "Check that its disk has room, and that the other nodes can reach its replicator's port"
+        }
         Ailment::BrokenLinks => "Repair its network or its certificates",
     };
     let evidence = match failed_delivery(node, address) {
         Some((receiver, error)) => {
             format!("This node's last delivery to {receiver} has failed: {error}")
         }
-        None => "`hyperbytedb cluster status` on the other nodes shows their errors".to_string(),
+        None if address == node.address() => {
+            "`hyperbytedb cluster status` on the other nodes shows their errors".to_string()
+        }
+        None => format!("`hyperbytedb cluster status` on {address} shows its errors"),
     };
 
     format!(

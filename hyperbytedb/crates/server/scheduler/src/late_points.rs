@@ -153,6 +153,15 @@ pub fn schedule_repeats<J: Job>(
     // Going back further would report runs as skipped that were never missed.
     let limit_ns = round.now_ns.saturating_sub(round.catch_up_ns / 2);
     let takeover_ns = (is_new_leader && settled_ns != 0).then(|| limit_ns.max(settled_ns));
+    if takeover_ns.is_some() && settled_ns < limit_ns && !jobs.entries.is_empty() {
+        tracing::warn!(
+            jobs = J::NAME,
+            unsettled_secs = round.now_ns.saturating_sub(settled_ns) / 1_000_000_000,
+            "this new leader repeats runs only as far back as half of continuous_queries.catch_up_max. If a member \
+             could not deliver its points for longer, backfill the earlier results, which may lack those points"
+        );
+    }
+
     let mut missed: Vec<Option<i64>> = (jobs.entries.iter())
         .map(|entry| takeover_ns.or_else(|| entry.job.missed_since(&arrivals, engine)))
         .collect();
