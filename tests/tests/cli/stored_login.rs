@@ -42,7 +42,7 @@ const START_SERVERS: &str = r#"
 /// Each subcommand that connects, with the rest of a command line that succeeds only if the node has accepted it.
 /// Only `shadow status` and `shadow unsubscribe` ask nobody but InfluxDB. `migrate plan` goes on after a refusal, with a note.
 #[rustfmt::skip]
-const SUBCOMMANDS: [(&str, &str); 29] = [
+const SUBCOMMANDS: [(&str, &str); 30] = [
     ("login", "--url https://localhost:8086 --ca ca.pem --user admin --password-file <(echo secret)"),
     ("health", ""),
     ("query", "'CREATE DATABASE d'"),
@@ -54,6 +54,7 @@ const SUBCOMMANDS: [(&str, &str); 29] = [
     ("files", "--db d --measurement m --format json"),
     ("backup", "--to backups --db d"),
     ("restore", "--from backups --db d --as copy"),
+    ("repair", "--from backups"),
     ("demo", "--seconds 0 --hosts 1"),
     ("token create", "--operator >token"),
     ("token list", ">tokens"),

@@ -171,7 +171,7 @@ fn harmless_setting_without_effect_causes_a_warning() {
         "HYPERBYTEDB_INIT_DIR=init",
         "HYPERBYTEDB_PORT=tcp://db1:8086",
     ]);
-    let check = || tools::run(&mut sandbox.command(&CHECK));
+    let check = || String::from_utf8(sandbox.command(&CHECK).output().unwrap().stdout).unwrap();
     assert_eq!(check(), "the configuration is valid\n");
     sandbox.write_config();
     assert!(check().contains("--config node.toml"));
