@@ -373,7 +373,7 @@ fn node_recovered_from_files_starts_with_new_prefix() {
     let (is_recovered, output) = sandbox.run_with_config(&["recover", "--from", "files"]);
     assert!(output.contains("warning: the checksums"), "{output}");
     assert!(
-        is_recovered && output.contains("set a new storage.s3.prefix"),
+        is_recovered && output.contains("--from s3 --force"),
         "{output}"
     );
     sandbox.set("storage.s3", "prefix", "\"recovered\"");
