@@ -47,6 +47,7 @@ pub(crate) struct DeleteRequest<'a> {
 
 impl DeleteRequest<'_> {
     /// Returns true for the deletes of `DROP FIELD` and `DROP SHARD`. The latter empties a time range of a whole policy.
+    /// So do `DELETE FROM policy./^/` and `/api/v2/delete` without a predicate, which therefore count as drops too.
     fn is_drop(&self) -> bool {
         let covers_policy = self.policy.is_some()
             && *self.measurements == MeasurementScope::All

@@ -24,6 +24,9 @@ const SHORTENING_SEARCH_STEPS: u64 = 100_000;
 impl Engine {
     /// If a change lengthens a retention policy, returns a delete of the points that this node no longer keeps under
     /// the old duration. A node that was down meanwhile would otherwise keep them, and pass them back to its peers.
+    ///
+    /// The node that gets the statement chooses these points for all nodes. It spares those that a replication stream
+    /// has yet to send, and deletes none if it does not enforce retention itself.
     #[must_use]
     pub fn delete_before_lengthening(&self, change: &SchemaChange) -> Option<SchemaChange> {
         let SchemaChange::AlterPolicy {

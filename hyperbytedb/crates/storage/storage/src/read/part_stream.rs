@@ -3,6 +3,8 @@
 //! [`ReadView::file_parts`] decodes a file's whole list of series and returns a row range for each. With millions of
 //! series, both take far more memory than the rows of a part. A stream decompresses the list as it goes instead, so
 //! its memory is constant, but it must look up each series in the index again for every query.
+//!
+//! An aggregate reads a file in this way unless it uses `first` or `last`, or has to merge points from overlapping files.
 
 use std::ops::Range;
 use std::sync::Arc;
