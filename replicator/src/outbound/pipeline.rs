@@ -306,7 +306,7 @@ impl PeerPipeline {
         self.state.failures.fetch_add(1, Ordering::Relaxed);
         let is_refused = outcome
             .as_ref()
-            .is_ok_and(|response| response.status >= 500);
+            .is_ok_and(|response| response.is_database_failure);
         self.state.is_refused.store(is_refused, Ordering::Relaxed);
 
         let (delay, message) = match outcome {
@@ -347,6 +347,7 @@ mod tests {
     fn response(status: u16, watermark: Option<u64>) -> PeerResponse {
         PeerResponse {
             status,
+            is_database_failure: false,
             watermark,
             db_id: None,
             node_id: None,

@@ -34,6 +34,9 @@ pub struct RequestOrigin {
     pub secret: String,
 }
 
+/// The header in which a database repeats the message of each of its errors.
+pub const DATABASE_ERROR_HEADER: &str = "x-influxdb-error";
+
 /// The response to a request with entries.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerResponse {
@@ -43,6 +46,9 @@ pub struct PeerResponse {
     pub node_id: Option<u32>,
     pub dropped_through: Option<u64>,
     pub retry_after: Option<Duration>,
+    /// True if the peer's database itself has failed. A proxy in between may answer with the same status, but the fault
+    /// then lies in the link.
+    pub is_database_failure: bool,
     /// The response body.
     pub body: String,
 }
@@ -267,6 +273,30 @@ fn parse_response(head: &hyper::http::response::Parts, body: &[u8]) -> PeerRespo
         node_id: header_text(header::NODE_ID).and_then(|id| id.parse().ok()),
         dropped_through: header_number(header::DROPPED),
         retry_after,
+        is_database_failure: head.status.is_server_error()
+            && head.headers.contains_key(DATABASE_ERROR_HEADER),
         body: String::from_utf8_lossy(body).into_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn server_error_is_a_failure_of_the_database_only_if_it_has_the_databases_header() {
+        let is_database_failure = |status: u16, header: &str| {
+            let response = hyper::Response::builder()
+                .status(status)
+                .header(header, "no room")
+                .body(());
+            let (head, ()) = response.unwrap().into_parts();
+            parse_response(&head, b"").is_database_failure
+        };
+
+        assert!(is_database_failure(503, DATABASE_ERROR_HEADER));
+        assert!(!is_database_failure(503, "x-proxy-error"));
+        assert!(!is_database_failure(502, "x-proxy-error"));
+        assert!(!is_database_failure(400, DATABASE_ERROR_HEADER));
     }
 }

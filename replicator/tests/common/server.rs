@@ -14,6 +14,7 @@ use proto::frame::header;
 use proto::routes;
 use proto::v1::database_server::DatabaseServer;
 use replicator::config::Config;
+use replicator::peer::client::DATABASE_ERROR_HEADER;
 use replicator::sockets::{Listener, Sockets};
 use tokio::task::JoinSet;
 
@@ -134,6 +135,9 @@ async fn handle_http(
     let mut builder = HttpResponse::builder().status(status);
     if status == 204 || status == 409 {
         builder = builder.header(header::WATERMARK, watermark);
+    }
+    if status >= 500 {
+        builder = builder.header(DATABASE_ERROR_HEADER, "refused");
     }
     builder.body(Full::default()).unwrap()
 }
