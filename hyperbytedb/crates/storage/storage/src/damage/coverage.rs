@@ -70,8 +70,8 @@ struct WalRows<'a> {
     wanted: Wanted<'a>,
     /// The hash of each row's series and time. A collision only lowers the count.
     hashes: Vec<u64>,
-    /// The number of values of each of the file's fields.
-    value_counts: HashMap<&'a str, u64>,
+    /// For each of the file's fields, the hashes of the rows that have a value of it.
+    hashes_by_field: HashMap<&'a str, Vec<u64>>,
 }
 
 impl WalRows<'_> {
@@ -81,6 +81,7 @@ impl WalRows<'_> {
             .filter(|row| file.has_rows(TimeSpan::new(table.times[*row], table.times[*row])))
             .collect();
 
+        let first_hash = self.hashes.len();
         for row in &rows {
             let series = &table.series[table.series_indexes[*row] as usize];
             let time = table.times[*row];
@@ -90,33 +91,49 @@ impl WalRows<'_> {
         }
 
         for field in &table.fields {
-            let count = rows.iter().filter(|row| field.is_present(**row)).count();
-            if count > 0 {
+            let Some(field_hashes) = self.hashes_by_field.get_mut(field.name.as_str()) else {
+                continue;
+            };
+
+            let present = rows
+                .iter()
+                .zip(&self.hashes[first_hash..])
+                .filter(|(row, _)| field.is_present(**row))
+                .map(|(_, hash)| *hash);
+            field_hashes.extend(present);
+            if !field_hashes.is_empty() {
                 self.wanted.fields.remove(field.name.as_str());
-            }
-            if let Some(total) = self.value_counts.get_mut(field.name.as_str()) {
-                *total += count as u64;
             }
         }
     }
 
     /// `wal_start_ns` is the time at which the WAL's oldest entry was written.
-    fn coverage(mut self, wal_start_ns: i64) -> Coverage {
-        self.hashes.sort_unstable();
-        self.hashes.dedup();
-
+    fn coverage(self, wal_start_ns: i64) -> Coverage {
         let file = self.wanted.file;
-        let has_whole_rows = self.value_counts.values().all(|count| *count >= file.rows)
-            || file.min_time.saturating_add(WRITE_DELAY_NS) >= wal_start_ns;
+        // The times of a forecast say nothing about when its rows were first written.
+        let is_recent = file.min_time.saturating_add(WRITE_DELAY_NS) >= wal_start_ns
+            && file.max_time.saturating_sub(WRITE_DELAY_NS) <= file.max_version.time_ns();
+        let has_whole_rows = is_recent
+            || self
+                .hashes_by_field
+                .into_values()
+                .all(|hashes| count_distinct(hashes) >= file.rows);
 
-        if self.hashes.is_empty() {
+        let distinct_rows = count_distinct(self.hashes);
+        if distinct_rows == 0 {
             Coverage::Nothing
-        } else if has_whole_rows && self.wanted.is_covered_by(self.hashes.len() as u64) {
+        } else if has_whole_rows && self.wanted.is_covered_by(distinct_rows) {
             Coverage::Whole
         } else {
             Coverage::Part
         }
     }
+}
+
+fn count_distinct(mut hashes: Vec<u64>) -> u64 {
+    hashes.sort_unstable();
+    hashes.dedup();
+    hashes.len() as u64
 }
 
 /// What the WAL has of each of these files.
@@ -135,10 +152,10 @@ pub(crate) fn wal_coverage(wal: &Wal, files: &[TableFile<'_>]) -> Result<Vec<Cov
         found.push(WalRows {
             wanted: Wanted::new(file),
             hashes: Vec::new(),
-            value_counts: file
+            hashes_by_field: file
                 .columns
                 .iter()
-                .map(|it| (it.name.as_str(), 0))
+                .map(|it| (it.name.as_str(), Vec::new()))
                 .collect(),
         });
     }

@@ -252,6 +252,31 @@ fn wal_that_has_only_some_rows_or_fields_of_a_compacted_file_does_not_cover_it()
 }
 
 #[test]
+fn wal_that_has_rewritten_a_field_in_only_some_rows_does_not_cover_the_file() {
+    const YEAR_2200_NS: i64 = 7_258_118_400_000_000_000;
+
+    // Repeated writes give the field as many values as the file has rows. A forecast's times look recent.
+    for (first_time, repeats) in [(0, 2), (YEAR_2200_NS, 1)] {
+        let all_times = first_time..first_time + 10;
+        let (home, engine) = Home::new();
+        flush(&engine, all_times.clone());
+        flush_field(&engine, "m", "other", all_times.clone());
+        drop(engine);
+
+        let engine = home.start_with_empty_wal();
+        flush(&engine, all_times);
+        for _ in 0..repeats {
+            flush_field(&engine, "m", "other", first_time..first_time + 5);
+        }
+        let path = home.compact(&engine);
+        drop(engine);
+        fs::write(path, "").unwrap();
+
+        home.assert_rebuild_is_refused(home.start());
+    }
+}
+
+#[test]
 fn writes_that_are_newer_than_a_file_do_not_cover_it() {
     let (home, engine) = Home::new();
     flush(&engine, 0..10);
