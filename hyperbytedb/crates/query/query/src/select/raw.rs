@@ -52,9 +52,13 @@ pub(super) fn run_raw<'a>(
         .map(|column| column.data_type)
         .collect();
     // These rows are only passed on, so a subquery must keep as many for them as it would for the outer statement.
-    let kept_times = scope.outer_time.map_or(scope.time, |outer| {
-        intersect_time(select, outer, scans.context)
-    });
+    // Under a limit or an offset, though, the earlier rows would take the places of later ones.
+    let kept_times = match scope.outer_time {
+        Some(outer) if select.limit == 0 && select.offset == 0 => {
+            intersect_time(select, outer, scans.context)
+        }
+        _ => scope.time,
+    };
     let request = RowRequest {
         columns: requested_columns.into_vec(),
         dimensions: scope.dimensions.clone(),

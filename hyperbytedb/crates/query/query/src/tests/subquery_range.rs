@@ -126,6 +126,15 @@ fn range_of_a_filtering_subquery_still_limits_the_previous_bucket() {
 }
 
 #[test]
+fn limit_of_a_subquery_that_passes_rows_on_is_not_spent_on_the_previous_bucket() {
+    assert_rows(
+        "SELECT difference(sum(x)) FROM (SELECT x FROM (SELECT difference(v) AS x FROM m) LIMIT 2) \
+         WHERE time >= 25s AND time < 40s GROUP BY time(10s)",
+        "[[20,2]]",
+    );
+}
+
+#[test]
 fn other_subqueries_still_look_before_the_range() {
     assert_rows(
         &format!(
