@@ -123,6 +123,24 @@ fn removal_of_a_dropped_policy_is_named_by_the_plan_and_the_report() {
 }
 
 #[test]
+fn subscribing_does_not_shorten_the_policy_of_a_database_that_was_created_again() {
+    let influxdb = small_influxdb();
+    let old = influxdb.client();
+    let target = TargetNode::start();
+    target
+        .migrate_with("run", old.url(), &["--db=d", "--skip=users"])
+        .assert(0, "equal");
+    old.run("DROP DATABASE d; CREATE DATABASE d WITH DURATION 1d");
+
+    let subscribe = ["shadow", "subscribe", "--db=d", "--from", old.url()];
+    let mut command = target.sandbox.command(&subscribe);
+    let output = tools::run(command.args(["--to", target.node.url()]));
+
+    assert!(output.contains("until the next run"), "{output}");
+    assert_eq!(point_count(target.node.client(), "d"), 1);
+}
+
+#[test]
 fn subscribing_removes_neither_a_named_database_nor_a_policy_and_the_next_run_does() {
     let influxdb = small_influxdb();
     let old = influxdb.client();

@@ -194,6 +194,17 @@ impl DatabasePlanner<'_> {
             (_, Ownership::Dropped) => {}
             (None, _) => plan.changes.push(SchemaChange::CreatePolicy { database, name, policy }),
             (Some(existing), _) if existing.has_same_options(&desired) => {}
+            // The node may have the last copy of the points that would expire, and only a run announces what it removes.
+            (Some(existing), Ownership::Migration)
+                if !self.request.is_run && is_shorter(desired.duration_ns, existing.duration_ns) =>
+            {
+                plan.notes.push(format!(
+                    "retention policy {name:?} of {database:?} keeps its duration of {} until the next run; in InfluxDB \
+                     it is {}",
+                    describe_duration(existing.duration_ns),
+                    describe_duration(desired.duration_ns)
+                ));
+            }
             (Some(_), Ownership::Migration) => {
                 // Set these explicitly, because ALTER leaves an option unchanged if it has no value.
                 policy.future_limit_ns = Some(desired.future_limit_ns);
@@ -312,4 +323,9 @@ impl DatabasePlanner<'_> {
             }),
         );
     }
+}
+
+/// Compares the durations of two policies, of which 0 means forever.
+fn is_shorter(duration_ns: i64, other_ns: i64) -> bool {
+    duration_ns != 0 && (other_ns == 0 || duration_ns < other_ns)
 }
