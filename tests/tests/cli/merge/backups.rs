@@ -288,6 +288,25 @@ fn follow_manual(home: &Home, tag: &str) -> Vec<i32> {
 }
 
 #[test]
+fn steps_of_the_manual_take_the_values_in_which_the_source_differs() {
+    let home = Home::new();
+    let client = home.node.client();
+    let point = |value: f64| format!("weather,city=Oslo temperature={value} {NEW_YEAR}");
+    client.run("CREATE DATABASE home");
+    client.write("home", &point(3.5));
+    home.back_up();
+    client.write("home", &point(85.5));
+    home.merge("--from backups --db home")
+        .assert(0, &["1 different value", "\"Values that differ\""]);
+
+    assert_eq!(follow_manual(&home, "differing"), [0, 0]);
+
+    assert_eq!(home.export("--db home"), [point(3.5)].into());
+    home.merge("--from backups --db home")
+        .assert_lacks("different value");
+}
+
+#[test]
 fn steps_of_the_manual_get_one_of_two_deleted_series_back() {
     let home = Home::new();
     let client = home.node.client();

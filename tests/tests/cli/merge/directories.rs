@@ -278,7 +278,7 @@ fn commands_that_a_forced_restore_prints_bring_back_the_kept_files_and_the_wal()
         ),
     );
     restore
-        .assert(0, &["--wal-dir", "--set-aside"])
+        .assert(0, &["--wal-dir", "--set-aside", "Values that differ"])
         .assert_lacks("--meta-dir");
 
     let home = Home::start_in(card.0);

@@ -157,7 +157,7 @@ fn next_step_with_bucket(report: &RecoveryReport, is_member: bool) -> String {
     match lost {
         Some(lost) => format!(
             "the bucket may have {lost}, so run {} before the start. That command moves aside the points which are \
-             not yet uploaded, and says how to get them back. If it finds no manifest, just start the node",
+             not yet uploaded, and says how to get them back",
             recover_command("--from s3 --force")
         ),
         None => "the bucket belongs to the old catalog, so set a new storage.s3.prefix, and start the node".to_string(),

@@ -128,7 +128,7 @@ impl MergeOutcome {
             if findings.different > 0 {
                 warn(&format!(
                     "{name}: the node keeps its own value in place of {} of the source. To look at those, merge into a \
-                     new database, with --db and --as NEW_NAME",
+                     new database, with --db and --as NEW_NAME. To take them, see \"Values that differ\" in docs/backup.md",
                     format_count(findings.different, "different value")
                 ));
             }
