@@ -5,7 +5,8 @@
 //! InfluxDB pushes some operations into its storage engine, where they behave differently: a filter treats a missing
 //! tag as an empty one, and `first` after `group` goes by time instead of by position. Scripts rely on that, so these
 //! rewrites always apply. An operation is *directly behind storage* if InfluxDB would push it down; [`StorageRules`]
-//! tracks this for each scan. It also decides in which order windows are merged (`window_order`).
+//! tracks this for each scan. It also decides the order of an aggregate's columns, and in which order windows are
+//! merged (`window_order`).
 //!
 //! # Optimizations
 //!
@@ -24,7 +25,7 @@ use std::sync::Arc;
 use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 
 use crate::error::{Error, Result};
-use crate::functions::aggregate_window::{AggregateWindow, WholeRange};
+use crate::functions::aggregate_window::{AggregateWindow, TimeLast, WholeRange};
 use crate::functions::columns::{Duplicate, Keep};
 use crate::functions::group::{Group, Grouping};
 use crate::functions::listings::{Distinct, ListColumns};
@@ -41,6 +42,7 @@ use crate::stream::{
     KeyShape, Operation, PointUse, Settings, Stream, count_uses, topological_order,
 };
 use crate::table::{START, TIME, VALUE, is_bound, is_time_or_value};
+use crate::windows::WindowGrid;
 
 /// The most [`TagTest`](crate::scan::TagTest)s for one scan. Each one costs a listing of its tags' values.
 const MAX_TAG_TESTS: usize = 8;
@@ -131,34 +133,15 @@ fn direct_scan(stream: &Stream) -> Option<&Scan> {
         .filter(|scan| scan.rules == StorageRules::All)
 }
 
-/// Directly behind a `group` in storage, `first` and `last` go by time, and `count` takes any types.
-fn reduce_group(stream: &Stream, reduce: &Reduce, input: &Stream) -> Option<Stream> {
-    let scan =
-        direct_scan(input).filter(|scan| scan.group.is_some() && &*reduce.column == VALUE)?;
-    let reducer = match reduce.reducer {
-        Reducer::First => Reducer::Earliest,
-        Reducer::Last => Reducer::Latest,
-        Reducer::Count => {
-            return Some(with_input(
-                stream,
-                source(
-                    input,
-                    Scan {
-                        count_only: true,
-                        ..scan.clone()
-                    },
-                ),
-            ));
-        }
-        _ => return None,
-    };
-    Some(stream.replaced(
-        Arc::new(Reduce {
-            reducer,
-            column: reduce.column.clone(),
-        }),
-        vec![input.clone()],
-    ))
+/// Returns true if InfluxDB's storage would compute a count, a sum or a mean of these windows of a scan, or of its
+/// whole range.
+fn is_aggregated_in_storage(reducer: Reducer, scan: &Scan, grid: Option<&WindowGrid>) -> bool {
+    if scan.group.is_some() {
+        return grid.is_none() && matches!(reducer, Reducer::Count | Reducer::Sum);
+    }
+
+    reducer.is_additive()
+        && grid.is_none_or(|grid| grid.is_consecutive_in_utc() && !grid.has_negative_offset())
 }
 
 struct Planner<'a> {
@@ -214,7 +197,7 @@ impl Planner<'_> {
         } else if let Some(Group(Grouping::By(columns))) = stream.operation() {
             self.group(stream, columns, input)
         } else if let Some(reduce) = stream.operation() {
-            reduce_group(stream, reduce, input)
+            self.reduce(stream, reduce, input)
         } else if let Some(windowing) = stream.operation() {
             self.aggregate_window(stream, windowing, input)
         } else if let Some(Distinct(column)) = stream.operation() {
@@ -285,7 +268,7 @@ impl Planner<'_> {
             Some(scan) if !columns.iter().any(|column| is_time_or_value(column)) => source(
                 stream,
                 Scan {
-                    group: Some(columns.to_vec()),
+                    group: Some(columns.into()),
                     ..scan.clone()
                 },
             ),
@@ -333,6 +316,40 @@ impl Planner<'_> {
         )
     }
 
+    /// Gives a reducer that is directly behind storage, alone or with its windows, the meaning that it has there.
+    fn reduce(&self, stream: &Stream, reduce: &Reduce, input: &Stream) -> Option<Stream> {
+        let windowed = self
+            .unshared::<Windowing>(input)
+            .filter(|(windowing, _)| windowing.has_default_columns());
+        let grid = windowed.map(|(windowing, _)| &windowing.grid);
+        let scan = direct_scan(windowed.map_or(input, |(_, below)| below))
+            .filter(|_| &*reduce.column == VALUE)?;
+
+        let mut reduce = Reduce {
+            has_storage_order: is_aggregated_in_storage(reduce.reducer, scan, grid),
+            ..reduce.clone()
+        };
+        let mut input = input.clone();
+
+        // Directly behind a `group` in storage, `first` and `last` go by time, and `count` takes any types.
+        if scan.group.is_some() && grid.is_none() {
+            match reduce.reducer {
+                Reducer::First => reduce.reducer = Reducer::Earliest,
+                Reducer::Last => reduce.reducer = Reducer::Latest,
+                Reducer::Count => {
+                    let counted = Scan {
+                        count_only: true,
+                        ..scan.clone()
+                    };
+                    input = source(&input, counted);
+                }
+                _ => {}
+            }
+        }
+
+        Some(stream.replaced(Arc::new(reduce), vec![input]))
+    }
+
     /// Makes one operation of `window |> reduce |> duplicate |> window(every: inf)`.
     fn aggregate_window(
         &self,
@@ -365,11 +382,6 @@ impl Planner<'_> {
             return None;
         }
 
-        let below = match below.operation::<Scan>() {
-            Some(_) => below.clone(),
-            None => stream.replaced(Arc::new(WholeRange), vec![below.clone()]),
-        };
-
         // `map` drops the empty table of a window in which a selector finds nothing.
         let drops_empty =
             mapped.is_some() && reduce.reducer.is_selector() && !reduce.always_has_row();
@@ -381,16 +393,25 @@ impl Planner<'_> {
             is_part_of_pipeline: mapped.is_some(),
         };
 
-        let result = stream.replaced(Arc::new(operation), vec![below]);
-        Some(if mapped.is_some() {
-            // Like the last `window`, this sorts the tables by their keys.
-            stream.replaced(
-                Arc::new(Group(Grouping::Extend(Vec::new()))),
-                vec![with_input(last_step, result)],
-            )
-        } else {
-            result
-        })
+        let whole_range = WholeRange {
+            appends_bounds: operation.is_one_operation_in_influxdb(),
+        };
+        let below = match below.operation::<Scan>() {
+            Some(_) => below.clone(),
+            None => stream.replaced(Arc::new(whole_range), vec![below.clone()]),
+        };
+
+        let windows = stream.replaced(Arc::new(operation), vec![below]);
+        if mapped.is_none() {
+            return Some(windows);
+        }
+
+        let mut result = with_input(last_step, windows);
+        if !reduce.reducer.is_selector() {
+            result = stream.replaced(Arc::new(TimeLast), vec![result]);
+        }
+        // Like the last `window`, this sorts the tables by their keys.
+        Some(stream.replaced(Arc::new(Group(Grouping::Extend(Vec::new()))), vec![result]))
     }
 
     /// Answers the pipelines that `schema.tagValues` and `schema.tagKeys` stand for from the index.

@@ -8,6 +8,7 @@ mod names;
 mod purity;
 mod resolve;
 mod senders;
+mod simple;
 mod uses;
 
 use std::sync::Arc;
@@ -150,6 +151,8 @@ pub(crate) struct Lambda {
     pub captures: Vec<Expr>,
     pub statements: Vec<Statement>,
     pub result: Expr,
+    /// Whether InfluxDB's `map` would evaluate it a column at a time. The module `simple` has the rule.
+    pub is_simple: bool,
 }
 
 /// How a parameter of a [`Lambda`] gets its value if the call does not name it.

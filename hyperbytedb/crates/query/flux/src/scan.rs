@@ -7,6 +7,8 @@
 mod index;
 mod tag_test;
 
+use std::sync::Arc;
+
 use points::FieldType;
 
 use crate::error::{Error, Result};
@@ -46,7 +48,7 @@ pub(crate) struct Scan {
     /// Conditions that a later `filter` applies. Series that fail them need not be read.
     pub tag_tests: Vec<TagTest>,
     /// The columns of a `group` directly behind storage.
-    pub group: Option<Vec<Name>>,
+    pub group: Option<Arc<[Name]>>,
     /// An aggregate for storage to try. The next operation gives the same result for its rows as for the points.
     /// Counts, and means that are not final, come as partial aggregates; see [`WEIGHT`].
     pub aggregate: Option<Aggregate>,
@@ -222,9 +224,10 @@ impl Scan {
         let absent = self
             .group
             .iter()
-            .flatten()
+            .flat_map(|group| group.iter())
             .filter(|name| table.find(name).is_none());
         table.absent_key = absent.cloned().collect();
+        table.key_order.clone_from(&self.group);
         Ok(table)
     }
 }

@@ -3,17 +3,20 @@
 //! A key column has one value for all rows, which is stored once. Cloning a table shares the buffers of its columns.
 //! Columns count their own memory; code that keeps a table must also count [`Table::overhead_bytes`].
 
+mod column_order;
 mod concat;
 mod key;
 
 use std::borrow::Cow;
 use std::ops::Range;
+use std::sync::Arc;
 
 use crate::error::{Error, Result};
 use crate::storage::Budget;
 use crate::value::{Name, Record, Value};
 use crate::vector::{Row, RowClasses, Type, Vector};
 
+pub(crate) use column_order::BOUND_COUNT;
 pub(crate) use concat::{Segment, check_rows, common_type, concat, concat_vectors};
 pub(crate) use key::GroupKey;
 
@@ -81,6 +84,8 @@ pub(crate) struct Table {
     pub rows: usize,
     /// The tags by which storage grouped and which none of the series has. They appear, empty, in aggregates.
     pub absent_key: Vec<Name>,
+    /// All tags by which storage grouped, as the script lists them. Aggregates have their key in this order.
+    pub key_order: Option<Arc<[Name]>>,
     /// For a table that was concatenated from several, the first row of each but the first, ascending. InfluxDB keeps
     /// them in separate buffers, and `integral` checks the order of times only within a buffer.
     pub buffer_starts: Vec<Row>,
@@ -92,6 +97,7 @@ impl Table {
             columns,
             rows,
             absent_key: Vec::new(),
+            key_order: None,
             buffer_starts: Vec::new(),
         }
     }
@@ -201,19 +207,6 @@ impl Table {
         });
     }
 
-    /// The table of an aggregate: the key, and `columns` with `rows` rows.
-    pub fn into_aggregate(mut self, columns: Vec<Column>, rows: usize) -> Self {
-        self.columns
-            .retain(|old| old.in_key || columns.iter().any(|new| new.name == old.name));
-        for name in std::mem::take(&mut self.absent_key) {
-            if self.find(&name).is_none() {
-                self.columns.push(Column::key(name, Value::from("")));
-            }
-        }
-        columns.into_iter().for_each(|column| self.put(column));
-        Self::new(self.columns, rows)
-    }
-
     /// Copies some rows, in the given order. `NO_ROW` gives a row that is null outside the key.
     pub fn take(&self, rows: &[Row]) -> Result<Self> {
         self.with_values(rows.len(), |values| values.take(rows))
@@ -243,6 +236,7 @@ impl Table {
         }
         Ok(Self {
             absent_key: self.absent_key.clone(),
+            key_order: self.key_order.clone(),
             ..Self::new(columns, rows)
         })
     }

@@ -201,6 +201,10 @@ impl WindowGrid {
         self.every == self.period && self.location == Location::default()
     }
 
+    pub fn has_negative_offset(&self) -> bool {
+        self.offset.is_negative()
+    }
+
     /// The longest fixed windows that no boundary within `bounds` cuts through. `None` if more than
     /// [`MAX_LISTED_WINDOWS`] would have to be examined, or on overflow.
     pub fn common_step(&self, bounds: Bounds) -> Option<CommonStep> {

@@ -11,13 +11,16 @@ use crate::memory::check_memory;
 use crate::stream::{
     Bounds, Input, KeyShape, Operation, PointUse, RowWise, RunContext, Tables, concat_with_nulls,
 };
-use crate::table::{Column, START, STOP, TIME, Table};
+use crate::table::{BOUND_COUNT, Column, START, STOP, TIME, Table};
 use crate::value::Value;
 use crate::vector::{NO_ROW, Row, Type, Vector};
 use crate::windows::{WindowBatch, WindowCounter, WindowGrid, WindowRules};
 
 /// Gives all tables the range of their stream. Tables that differ only in their range thus share their windows.
-pub(crate) struct WholeRange;
+pub(crate) struct WholeRange {
+    /// Whether a bound that was not in the key becomes the last column, instead of staying where it was.
+    pub appends_bounds: bool,
+}
 
 impl Operation for WholeRange {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
@@ -26,7 +29,12 @@ impl Operation for WholeRange {
         let whole = [(START, bounds.start), (STOP, bounds.stop)]
             .map(|(name, time)| Column::key(name, Value::Time(time)));
         input.rewrite(keeps_keys_apart, move |mut table| {
-            whole.iter().for_each(|column| table.put(column.clone()));
+            for bound in &whole {
+                if self.appends_bounds && table.key_time(&bound.name).is_none() {
+                    table.move_column_last(&bound.name);
+                }
+                table.put(bound.clone());
+            }
             Ok(Some(table))
         })
     }
@@ -53,6 +61,12 @@ pub(crate) struct AggregateWindow {
 }
 
 impl AggregateWindow {
+    /// Returns true if InfluxDB replaces the chain by one operation too, in its storage or behind it. That operation
+    /// puts `_time` before the result, whereas the chain appends it.
+    pub fn is_one_operation_in_influxdb(&self) -> bool {
+        self.reduce.reducer.is_additive() && !self.is_part_of_pipeline && !self.grid.is_infinite()
+    }
+
     fn apply(
         &self,
         mut table: Table,
@@ -111,7 +125,7 @@ impl AggregateWindow {
         }
 
         if as_tables {
-            table.absent_key.clear();
+            table.forget_storage_key();
             if timestamps.is_empty() {
                 return Ok(None);
             }
@@ -128,17 +142,27 @@ impl AggregateWindow {
             ));
         }
 
-        let Table {
-            mut columns, rows, ..
-        } = concat_with_nulls(values, run)?;
-        columns.push(Column::new(
+        let values = concat_with_nulls(values, run)?;
+        self.aggregated(table, values, timestamps).map(Some)
+    }
+
+    /// The table of an aggregate: the key of `table`, and the value and the timestamp of each window.
+    fn aggregated(&self, table: Table, values: Table, timestamps: Vec<i64>) -> Result<Table> {
+        let mut result = self.reduce.result_table(table, values.columns, values.rows);
+        result.put(Column::new(
             TIME,
             Vector::new(Type::Time, timestamps, None)?,
         ));
-        if self.is_part_of_pipeline {
-            table.columns.retain(|column| &*column.name != TIME);
+
+        if self.is_one_operation_in_influxdb() {
+            let index = if self.reduce.has_storage_order {
+                BOUND_COUNT
+            } else {
+                0
+            };
+            result.move_column(TIME, index);
         }
-        Ok(Some(table.into_aggregate(columns, rows)))
+        Ok(result)
     }
 
     /// The table of a selector: the selected rows, with the timestamps of their windows.
@@ -172,5 +196,18 @@ impl Operation for AggregateWindow {
         input.rewrite(true, move |table| {
             self.apply(table, bounds, &mut counter, run)
         })
+    }
+}
+
+/// Makes `_time` the last column. The chain appends it to an aggregate after all steps of `fn`, so it must come last also
+/// if the planner has moved a `map` that sorts the columns behind the [`AggregateWindow`].
+pub(crate) struct TimeLast;
+
+impl Operation for TimeLast {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        Ok(input.map(|mut table| {
+            table.move_column_last(TIME);
+            Ok(Some(table))
+        }))
     }
 }

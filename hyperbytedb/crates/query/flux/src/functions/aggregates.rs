@@ -21,36 +21,36 @@ use crate::vector::{Row, Type, Vector};
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Counts the rows, with those that are null.
-    tables: Stream |> "count"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Count, column });
+    tables: Stream |> "count"(column: Name = "_value") => call.then(tables, Reduce::new(Reducer::Count, column));
     /// Adds up the values.
-    tables: Stream |> "sum"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Sum, column });
+    tables: Stream |> "sum"(column: Name = "_value") => call.then(tables, Reduce::new(Reducer::Sum, column));
     /// Averages the values.
-    tables: Stream |> "mean"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Mean, column });
+    tables: Stream |> "mean"(column: Name = "_value") => call.then(tables, Reduce::new(Reducer::Mean, column));
     /// Subtracts the smallest value from the largest.
     tables: Stream |> "spread"(column: Name = "_value") =>
-        call.then(tables, Reduce { reducer: Reducer::Spread, column });
+        call.then(tables, Reduce::new(Reducer::Spread, column));
     /// Computes the skewness of the values.
-    tables: Stream |> "skew"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Skew, column });
+    tables: Stream |> "skew"(column: Name = "_value") => call.then(tables, Reduce::new(Reducer::Skew, column));
     /// Selects the row with the smallest value.
-    tables: Stream |> "min"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Min, column });
+    tables: Stream |> "min"(column: Name = "_value") => call.then(tables, Reduce::new(Reducer::Min, column));
     /// Selects the row with the largest value.
-    tables: Stream |> "max"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Max, column });
+    tables: Stream |> "max"(column: Name = "_value") => call.then(tables, Reduce::new(Reducer::Max, column));
     /// Selects the first row with a value.
-    tables: Stream |> "first"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::First, column });
+    tables: Stream |> "first"(column: Name = "_value") => call.then(tables, Reduce::new(Reducer::First, column));
     /// Selects the last row with a value.
-    tables: Stream |> "last"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Last, column });
+    tables: Stream |> "last"(column: Name = "_value") => call.then(tables, Reduce::new(Reducer::Last, column));
     /// Computes the standard deviation of a `sample` or a `population`.
     tables: Stream |> "stddev"(column: Name = "_value", mode: Text = "sample") => {
         let is_sample = choice("mode", mode, &[("sample", true), ("population", false)])?;
-        call.then(tables, Reduce { reducer: Reducer::Stddev { is_sample }, column })
+        call.then(tables, Reduce::new(Reducer::Stddev { is_sample }, column))
     };
     /// Computes a quantile. No method estimates, so `compression` has no effect.
     tables: Stream |> "quantile"(
         q: f64, column: Name = "_value", method: Text = "estimate_tdigest", compression: f64 = 0.0
-    ) => call.then(tables, Reduce { reducer: quantile(q, method, compression)?, column });
+    ) => call.then(tables, Reduce::new(quantile(q, method, compression)?, column));
     /// Computes the quantile 0.5.
     tables: Stream |> "median"(column: Name = "_value", method: Text = "estimate_tdigest", compression: f64 = 0.0) =>
-        call.then(tables, Reduce { reducer: quantile(0.5, method, compression)?, column });
+        call.then(tables, Reduce::new(quantile(0.5, method, compression)?, column));
     /// Computes the area under the values. With `interpolate: "linear"`, it extends them to `_start` and `_stop`.
     tables: Stream |> "integral"(
         unit: PositiveDuration = 1s, column: Name = "_value", timeColumn: Name = "_time", interpolate: Option<Text>
@@ -64,7 +64,10 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// Averages the values over time.
     tables: Stream |> "timeWeightedAvg"(unit: PositiveDuration) => call.then(tables, each_table(move |table, _| {
         let (area, length) = integral(&table, VALUE, TIME, unit as f64, true)?;
-        Ok(with_float(table, VALUE.into(), area * unit as f64 / length))
+        let mut average = with_float(table, VALUE.into(), area * unit as f64 / length);
+        // In InfluxDB, this function ends in a `map`.
+        average.sort_columns();
+        Ok(average)
     }));
     /// Computes the covariance of two float columns or, with `pearsonr`, their correlation.
     tables: Stream |> "covariance"(columns: List<Name>, pearsonr: bool = false, valueDst: Name = "_value") => {
@@ -72,7 +75,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
             .map_err(|_| Error::script("the argument columns must name two columns"))?;
         call.then(tables, each_table(move |table, _| {
             let value = covariance(&table, &columns, pearsonr)?;
-            Ok(with_float(table.into_aggregate(Vec::new(), 1), valueDst.clone(), value))
+            Ok(with_float(table, valueDst.clone(), value))
         }))
     };
     /// Folds the rows into a record, with `fn: (r, accumulator) => …`.

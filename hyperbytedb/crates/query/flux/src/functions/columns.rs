@@ -148,6 +148,8 @@ where
 }
 
 /// Adds an operation that sets one column to the result of `values`. `None` drops the table.
+///
+/// InfluxDB writes these functions with `map`, which sorts the columns unless it only converts to float.
 fn replace(
     call: &Call<'_>,
     tables: Stream,
@@ -168,6 +170,9 @@ fn replace(
         move |mut table, _| {
             Ok(values(&table)?.map(|values| {
                 table.set(&name, values);
+                if points != PointUse::ToFloat {
+                    table.sort_columns();
+                }
                 table
             }))
         },

@@ -54,7 +54,7 @@ impl Operation for Group {
                     .iter()
                     .try_for_each(|name| table.column(name).map(drop))?;
             } else {
-                table.absent_key.clear();
+                table.forget_storage_key();
             }
             for column in &mut table.columns {
                 column.in_key = match &self.0 {

@@ -46,18 +46,7 @@ fn list(
             (values.take(&rows)?, rows.len())
         }
     };
-    Ok(with_key_columns(
-        table,
-        vec![Column::new(VALUE, values)],
-        rows,
-    ))
-}
-
-/// The key, followed by `columns`.
-fn with_key_columns(table: Table, columns: Vec<Column>, rows: usize) -> Table {
-    let mut table = table.into_aggregate(Vec::new(), rows);
-    columns.into_iter().for_each(|column| table.put(column));
-    table
+    Ok(table.into_aggregate(vec![Column::new(VALUE, values)], rows))
 }
 
 /// A row for each of the most frequent values, sorted by value; one null if all values are equally frequent.
@@ -117,8 +106,7 @@ impl Operation for ListColumns {
                 .collect();
             let rows = names.len();
             let names = Vector::from_strings(names)?;
-            Ok(Some(with_key_columns(
-                table,
+            Ok(Some(table.into_aggregate(
                 vec![Column::new(self.column.clone(), names)],
                 rows,
             )))
@@ -166,5 +154,5 @@ fn key_values(table: Table, names: &[Name], run: RunContext<'_>) -> Result<Table
         Column::new("_key", keys?),
         Column::new(VALUE, Vector::from_cells(kind, cells)?),
     ];
-    Ok(with_key_columns(table, listing, first_occurrences.len()))
+    Ok(table.into_aggregate(listing, first_occurrences.len()))
 }

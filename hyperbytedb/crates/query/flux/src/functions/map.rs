@@ -115,6 +115,10 @@ impl Operation for Map {
             if mapped.columns.is_empty() {
                 return Ok(None);
             }
+            if !self.0.lambda.is_simple {
+                mapped.sort_columns();
+            }
+
             mapped.buffer_starts.clone_from(&table.buffer_starts);
             let keeps_key = self.touches_only_values();
             let indexes = mapped.column_indexes();

@@ -11,7 +11,7 @@ use std::ops::Range;
 use crate::error::{Error, Result};
 use crate::storage::AggregateFunction;
 use crate::stream::{Input, Operation, RunContext, Tables};
-use crate::table::{Column, TIME, Table};
+use crate::table::{BOUND_COUNT, Column, TIME, Table};
 use crate::value::{Name, Value};
 use crate::vector::{Cell, NO_ROW, Row, Type, Vector};
 
@@ -100,6 +100,9 @@ impl Reducer {
 pub(crate) struct Reduce {
     pub reducer: Reducer,
     pub column: Name,
+    /// Whether InfluxDB's storage would compute this aggregate, which puts the result before the tags instead of behind
+    /// them. The planner decides that, whether or not our own storage computes it.
+    pub has_storage_order: bool,
 }
 
 /// The ranges to reduce, and the column that tells which of their rows count.
@@ -224,6 +227,23 @@ fn mean_operands(table: &Table, values: &Vector) -> Result<Vector> {
 }
 
 impl Reduce {
+    pub fn new(reducer: Reducer, column: Name) -> Self {
+        Self {
+            reducer,
+            column,
+            has_storage_order: false,
+        }
+    }
+
+    /// The key of `table`, with the `result` of [`Reduce::aggregate`] for `rows` ranges.
+    pub fn result_table(&self, table: Table, result: Vec<Column>, rows: usize) -> Table {
+        let mut aggregate = table.into_aggregate(result, rows);
+        if self.has_storage_order {
+            aggregate.move_column(&self.column, BOUND_COUNT);
+        }
+        aggregate
+    }
+
     /// A table of only the columns that the reducer reads, with the given rows or else all.
     pub fn operands(&self, table: &Table, rows: Option<&[Row]>) -> Result<Table> {
         let needs_times = matches!(self.reducer, Reducer::Earliest | Reducer::Latest);
@@ -451,7 +471,7 @@ impl Operation for Reduce {
             let all = std::slice::from_ref(&all);
             if !self.reducer.is_selector() {
                 let column = self.aggregate(&table, all, run)?;
-                return Ok(Some(table.into_aggregate(vec![column], 1)));
+                return Ok(Some(self.result_table(table, vec![column], 1)));
             }
             let mut rows = self.select(&table, all, run)?;
             rows.retain(|&row| row != NO_ROW || self.always_has_row());

@@ -377,14 +377,14 @@ impl Interpolate {
 
         let rows = new_times.len();
         counter.add(rows - table.rows);
-        let times = Column::new(TIME, Vector::new(Type::Time, new_times, None)?);
-        Ok(table.into_aggregate(
-            vec![
-                times,
-                Column::new(VALUE, Vector::new(Type::Float, new_values, None)?),
-            ],
-            rows,
-        ))
+
+        let mut interpolated = table;
+        interpolated.add_absent_key();
+        interpolated.put_all([
+            Column::new(TIME, Vector::new(Type::Time, new_times, None)?),
+            Column::new(VALUE, Vector::new(Type::Float, new_values, None)?),
+        ]);
+        Ok(Table::new(interpolated.columns, rows))
     }
 }
 

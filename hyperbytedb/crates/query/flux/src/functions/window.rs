@@ -115,7 +115,7 @@ impl Windowing {
         let mut assignment = self
             .grid
             .assign(times, table.rows, bounds, rules, counter)?;
-        table.absent_key.clear();
+        table.forget_storage_key();
         let mut order = None;
         let mut windows = Vec::new().into_iter();
         let mut next = move || -> Result<Option<Table>> {

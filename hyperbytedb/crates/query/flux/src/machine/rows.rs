@@ -9,10 +9,9 @@ use std::sync::Arc;
 use super::{Machine, Usage, expected, operators};
 use crate::error::{Error, ErrorKind, Result};
 use crate::memory::Reservation;
-use crate::program::{Expr, Kind, Lambda};
 use crate::stream::RunContext;
 use crate::table::{Column, Table, concat};
-use crate::value::{Callable, Closure, Name, Record, Value};
+use crate::value::{Closure, Name, Record, Value};
 use crate::vector::{Cell, Row, Type, Vector, VectorBuilder};
 
 /// The rows that are evaluated together. Their intermediate results fit into the processor's cache.
@@ -47,11 +46,11 @@ impl<'a> RowFunction<'a> {
         }
     }
 
-    /// The function of `map`. InfluxDB vectorizes the [simple](is_simple) ones, and its vectorized logic is
+    /// The function of `map`. InfluxDB vectorizes the [simple](crate::program::Lambda::is_simple) ones, and its vectorized logic is
     /// three-valued.
     pub fn for_map(closure: &'a Closure, run: RunContext<'a>) -> Self {
         let mut function = Self::new(closure, run);
-        function.machine.has_three_valued_logic = is_simple(&closure.lambda);
+        function.machine.has_three_valued_logic = closure.lambda.is_simple;
         function
     }
 
@@ -268,26 +267,6 @@ fn member_type(name: &str, value: &Value) -> Result<Option<Type>> {
         ))),
         kind => Ok(kind),
     }
-}
-
-/// Returns true for a function that only builds a record with operators and `float`.
-fn is_simple(lambda: &Lambda) -> bool {
-    let is_float = |callee: &Expr| {
-        matches!(
-            callee.kind,
-            Kind::Constant(Value::Function(Callable::Builtin(function))) if function.name == "float"
-        )
-    };
-    lambda.statements.is_empty()
-        && !lambda.result.contains(&mut |expr| match &expr.kind {
-            Kind::Calls { calls, .. } => !calls.iter().all(|call| is_float(&call.callee)),
-            Kind::Interpolation(_)
-            | Kind::Array(_)
-            | Kind::Dictionary(_)
-            | Kind::Function(_)
-            | Kind::Index { .. } => true,
-            _ => false,
-        })
 }
 
 /// Collects records as the rows of a table. A member that a record lacks is null in its row.

@@ -106,6 +106,7 @@ fn conjunction(condition: &Closure, operands: Vec<Expr>) -> Arc<Closure> {
         captures: Vec::new(),
         statements: Vec::new(),
         result,
+        is_simple: false,
     };
     Arc::new(Closure {
         lambda: Arc::new(lambda),

@@ -9,6 +9,7 @@ use flux_syntax::{self as ast, ExprKind, ParameterKind, Span, StringPart};
 use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 
 use super::names::{NameTable, Scope};
+use super::simple::has_simple_syntax;
 use super::{
     Effect, Expr, Invocation, Kind, Lambda, MissingFeature, ParameterMode, Program, Statement,
     TaskFeatures,
@@ -317,6 +318,7 @@ impl<'a> Resolver<'a> {
         Ok(Lambda {
             name: None,
             parameters,
+            is_simple: scope.captures.is_empty() && has_simple_syntax(function),
             captures: scope.captures,
             statements,
             result,

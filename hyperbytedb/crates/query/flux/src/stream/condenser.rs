@@ -247,10 +247,7 @@ fn reduced(
         selector => vec![selector],
     };
     for reducer in reducers {
-        let selector = Reduce {
-            reducer,
-            column: reduce.column.clone(),
-        };
+        let selector = Reduce::new(reducer, reduce.column.clone());
         rows.extend(
             candidates(&selector, &needed, &ranges, run)?
                 .into_iter()

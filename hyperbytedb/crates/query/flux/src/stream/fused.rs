@@ -20,9 +20,10 @@ use super::{
     Stream, Tables, joint_bounds,
 };
 use crate::error::{Error, ErrorKind, Result};
+use crate::functions::aggregate_window::WholeRange;
 use crate::functions::group::Group;
 use crate::functions::reducers::is_partial;
-use crate::table::{Column, GroupKey, Table};
+use crate::table::{Column, GroupKey, START, STOP, Table};
 use crate::vector::Type;
 
 /// The most further readings of the input. Each step whose parts are padded costs one or two.
@@ -68,6 +69,9 @@ struct FusedRun<'a, 'l> {
     input_key: Option<GroupKey>,
     /// The keys that the current part has had since then.
     keys: Vec<GroupKey>,
+    /// The bounds that the last step has added to every part so far, if it is a [`WholeRange`]. They belong behind the
+    /// columns of all parts, because the original step would have added them to the merged table.
+    added_bounds: Vec<&'static str>,
     /// The error of the earliest step that has failed so far.
     failure: Option<StepFailure>,
     /// Whether the result could differ from that of the original steps, which must then run instead.
@@ -86,6 +90,17 @@ enum Outcome<'a> {
     Uneven(usize),
     /// The original steps must run instead.
     Diverged,
+}
+
+impl FusedSteps {
+    /// The columns that the last step adds to a part that lacks them.
+    fn bounds_of_last_step(&self) -> Vec<&'static str> {
+        let last = self.steps.last();
+        match last.and_then(Stream::operation::<WholeRange>) {
+            Some(_) => vec![START, STOP],
+            None => Vec::new(),
+        }
+    }
 }
 
 impl Operation for FusedSteps {
@@ -109,6 +124,7 @@ impl Operation for FusedSteps {
                 uneven_step: None,
                 input_key: None,
                 keys: Vec::new(),
+                added_bounds: self.bounds_of_last_step(),
                 failure: None,
                 has_diverged: false,
             };
@@ -169,7 +185,17 @@ impl<'a> FusedRun<'a, '_> {
                 Err(failure.error)
             }
             (_, Some(uneven)) => Ok(Outcome::Uneven(uneven)),
-            (_, None) => Ok(Outcome::Merged(self.merger.finish())),
+            (_, None) => {
+                let added_bounds = self.added_bounds;
+                let merged = self.merger.finish().map(move |table| {
+                    let mut table = table?;
+                    for bound in &added_bounds {
+                        table.move_column_last(bound);
+                    }
+                    Ok(table)
+                });
+                Ok(Outcome::Merged(Box::new(merged)))
+            }
         }
     }
 
@@ -218,6 +244,12 @@ impl<'a> FusedRun<'a, '_> {
         {
             self.has_diverged = true;
             return Ok(());
+        }
+
+        if is_last {
+            // As the only step, it has no merge before it.
+            self.added_bounds
+                .retain(|bound| step_index > 0 && table.find(bound).is_none());
         }
 
         let parts = step.operation.open(Input {

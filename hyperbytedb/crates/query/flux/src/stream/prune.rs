@@ -60,13 +60,11 @@ fn mark_candidates(
             Reduce {
                 reducer: Reducer::Min | Reducer::Max | Reducer::Spread,
                 column,
+                ..
             },
             spans,
         ) => {
-            let first = Reduce {
-                reducer: Reducer::First,
-                column: column.clone(),
-            };
+            let first = Reduce::new(Reducer::First, column.clone());
             Some(Condenser::Reduce(first, *spans))
         }
         _ => None,

@@ -144,6 +144,7 @@ pub(crate) fn concat(mut tables: Vec<Table>, gap: Cell<'_>, run: RunContext<'_>)
         columns,
         rows,
         absent_key: tables[0].absent_key.clone(),
+        key_order: tables[0].key_order.clone(),
         buffer_starts,
     })
 }

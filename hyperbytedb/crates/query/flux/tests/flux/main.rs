@@ -3,6 +3,7 @@
 // A failed `unwrap` simply fails the test.
 #![allow(clippy::unwrap_used)]
 
+mod column_order;
 mod corpus;
 mod library;
 mod limits;

@@ -21,8 +21,11 @@ linearRegression = (tables=<-) => {
         slope = (r.N * r.sxy - r.sx * r.sy) / (r.N * r.sxx - r.sx * r.sx)
         y_hat = r.sy / r.N + slope * (l.x - r.sx / r.N)
 
-        return {l with N: r.N, sx: r.sx, sy: r.sy, sxx: r.sxx, sxy: r.sxy, slope: slope, y_hat: y_hat, errors: (l.y - y_hat) ^ 2.0}
+        return {l with N: r.N, sx: r.sx, sy: r.sy, sxx: r.sxx, sxy: r.sxy, slope: slope, y_hat: y_hat}
     }
 
-    return join.inner(left: points, right: sums, on: (l, r) => l.__all == r.__all, as: fit) |> drop(columns: ["__all"])
+    return
+        join.inner(left: points, right: sums, on: (l, r) => l.__all == r.__all, as: fit)
+            |> drop(columns: ["__all"])
+            |> map(fn: (r) => ({r with errors: (r.y - r.y_hat) ^ 2.0}))
 }

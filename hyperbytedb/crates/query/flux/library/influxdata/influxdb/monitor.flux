@@ -96,7 +96,8 @@ stateChanges = (tables=<-, fromLevel="any", toLevel="any") => {
 
     return
         tables
-            |> map(fn: (r) => ({r with __level: r._level, __step: number(level: r._level)}))
+            |> map(fn: (r) => ({r with __step: number(level: r._level)}))
+            |> duplicate(column: "_level", as: "__level")
             |> drop(columns: ["_level"])
             |> rename(columns: {__level: "_level"})
             |> sort(columns: ["_source_timestamp", "_time"])

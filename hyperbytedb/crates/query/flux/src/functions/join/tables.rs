@@ -179,6 +179,7 @@ impl JoinTables {
         }
 
         joined.put_all(left.key_columns().cloned());
+        joined.sort_columns();
         Ok(Some(joined))
     }
 }

@@ -84,7 +84,13 @@ pub(super) fn with_aggregate(
 
 /// How the series compete, if a selector of their values directly follows a `group` behind storage.
 fn contest(scan: &Scan, steps: &[&Stream], condenser: &Condenser) -> Option<Contest> {
-    let Condenser::Reduce(Reduce { reducer, column }, _) = condenser else {
+    let Condenser::Reduce(
+        Reduce {
+            reducer, column, ..
+        },
+        _,
+    ) = condenser
+    else {
         return None;
     };
     let mut steps = steps.iter();
@@ -122,7 +128,12 @@ fn storage_function(condenser: &Condenser, keeps_time: bool) -> Option<Aggregate
     };
 
     match condenser {
-        Condenser::Reduce(Reduce { reducer, column }, _) => match (reducer, &**column) {
+        Condenser::Reduce(
+            Reduce {
+                reducer, column, ..
+            },
+            _,
+        ) => match (reducer, &**column) {
             // Any column has a value in all rows of a series or in none.
             (_, VALUE) | (Reducer::First | Reducer::Last, _) => reducer.in_storage(),
             (Reducer::Min, TIME) if keeps_time => Some(AggregateFunction::First),
@@ -193,6 +204,7 @@ pub(super) fn behind_pivot(steps: &[&Stream], condenser: &Condenser) -> Option<A
             Reduce {
                 reducer: Reducer::Min | Reducer::Max,
                 column,
+                ..
             },
             None,
         ) if &**column == TIME => None,

@@ -13,6 +13,8 @@ pub struct Table {
     result: String,
     /// The name, the type, and whether it is in the key.
     columns: Vec<(String, String, bool)>,
+    /// The names in the order of the header. Empty if the order does not count.
+    header: Vec<String>,
     /// The first row or, of an empty table, the defaults.
     first: Vec<String>,
     pub rows: Vec<Vec<String>>,
@@ -97,6 +99,7 @@ pub fn parse(text: &str) -> Answer {
                 tables.push(Table {
                     result: cell(1),
                     columns: columns.collect(),
+                    header: header[3..].to_vec(),
                     first: row.clone(),
                     rows: Vec::new(),
                 });
@@ -163,6 +166,12 @@ impl Table {
                 got.columns, self.columns
             ));
         }
+        if !self.header.is_empty() && self.header != got.header {
+            return Some(format!(
+                "the order {:?}, expected {:?}",
+                got.header, self.header
+            ));
+        }
         if self.rows.len() != got.rows.len() {
             return Some(format!(
                 "{} rows, expected {}",
@@ -186,7 +195,15 @@ impl Table {
     }
 }
 
-/// The first difference in words. Of errors only the presence counts, and neither tables nor columns have an order.
+/// Makes an expected answer match any order of its columns.
+pub fn in_any_column_order(mut wanted: Answer) -> Answer {
+    for table in wanted.iter_mut().flatten() {
+        table.header.clear();
+    }
+    wanted
+}
+
+/// The first difference in words. Of errors only the presence counts, and the tables have no order.
 pub fn difference(wanted: &Answer, got: &Answer) -> Option<String> {
     let (wanted, mut left): (_, Vec<_>) = match (wanted, got) {
         (Err(_), Err(_)) => return None,

@@ -71,13 +71,23 @@ pub fn cases() -> Vec<Case> {
         let is_chosen = only
             .as_ref()
             .is_none_or(|only| id.starts_with(only) || has("functions", only));
-        (is_chosen && !has("notes", "defect") && !has("notes", "inferred")).then(|| Case {
+        if !is_chosen || has("notes", "defect") || has("notes", "inferred") {
+            return None;
+        }
+
+        let mut answer = text("error").map_or_else(|| answer::parse(&text("csv").unwrap()), Err);
+        // InfluxDB orders the columns that one simple `map` adds at random.
+        if case["any_column_order"] == true {
+            answer = answer::in_any_column_order(answer);
+        }
+
+        Some(Case {
             id,
             script: text("script").unwrap(),
             before: text("before"),
             now: text("now").unwrap(),
             externs: case["extern"].clone(),
-            answer: text("error").map_or_else(|| answer::parse(&text("csv").unwrap()), Err),
+            answer,
         })
     });
     let cases: Vec<_> = cases.collect();
