@@ -2,6 +2,7 @@
 
 mod hidden_tags;
 mod pipes;
+mod surprises;
 mod times;
 mod upload;
 

@@ -73,6 +73,15 @@ fn csv_times_in_1970_or_decades_ahead_get_a_warning() {
         ),
         ("73000.25,1", "--time-format=days", None),
         ("45292.25,1", "--csv", None),
+        (
+            "3872793600.5,1",
+            "--csv",
+            Some(r#""3872793600.5" (line 2) is read as a Unix time, which lies in 2092"#),
+        ),
+        ("3872793600500,1", "--csv", Some("which lies in 2092")),
+        ("3872793600.5,1", "--time-format=s", None),
+        ("3872793600.5,1", "--precision=s", None),
+        ("1735689600,1", "--csv", None),
     ] {
         let path = fixture.write_file("m.csv", format!("time,v\n{rows}\n"));
         let output = fixture.import(&path, &[options]);

@@ -28,6 +28,8 @@ mod row_buffer;
 mod row_lengths;
 mod row_reader;
 mod series;
+mod signed_numbers;
+mod skipped_names;
 mod suggest;
 mod survey;
 mod table;

@@ -10,6 +10,7 @@ use super::error::{CsvError, ExampleCell};
 use super::number::{
     DecimalMark, NumberShape, exceeds_float, has_leading_zero, normalize_accounting,
 };
+use super::signed_numbers::is_number_with_sign;
 use super::value::{is_boolean, is_nan};
 
 /// An example cell for each decimal separator.
@@ -64,6 +65,8 @@ pub(super) struct FieldProfile {
     word: Option<ExampleCell>,
     /// A text with digits, such as `<0.1`.
     other_text: Option<ExampleCell>,
+    /// True if one of those texts is not just a number with a sign, such as `41.5%`.
+    has_free_text: bool,
 }
 
 impl FieldProfile {
@@ -104,7 +107,10 @@ impl FieldProfile {
             None if is_nan(text) => return,
             None if is_boolean(text) => &mut self.boolean,
             // `#DIV/0!` contains a digit, but it is a spreadsheet error and counts as a word.
-            None if text.contains(char::is_numeric) && text != "#DIV/0!" => &mut self.other_text,
+            None if text.contains(char::is_numeric) && text != "#DIV/0!" => {
+                self.has_free_text = self.has_free_text || !is_number_with_sign(text);
+                &mut self.other_text
+            }
             None => &mut self.word,
         };
         example.get_or_insert_with(|| ExampleCell::new(line, text));
@@ -116,6 +122,11 @@ impl FieldProfile {
             return None;
         }
         self.word.as_ref().or(self.other_text.as_ref())
+    }
+
+    /// Returns an example value if all texts with digits are numbers with a sign.
+    pub(super) fn number_with_sign(&self) -> Option<&ExampleCell> {
+        self.other_text.as_ref().filter(|_| !self.has_free_text)
     }
 
     /// The type that fits all values; `None` if there were none to infer it from.

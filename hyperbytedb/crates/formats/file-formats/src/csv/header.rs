@@ -125,6 +125,25 @@ impl CsvLayout {
         Some((layout, if is_data { length } else { 0 }))
     }
 
+    /// The first rows that no option skips, numbered by their lines in the file, and the index of the header among them.
+    pub(super) fn rows_around_header(
+        self,
+        head: &[u8],
+        options: &CsvOptions,
+    ) -> Option<(Vec<Record>, usize)> {
+        let (default_layout, _, samples) = Self::sample(&String::from_utf8_lossy(head), options);
+        let mut rows = samples
+            .into_iter()
+            .find(|sample| sample.delimiter == self.delimiter)?
+            .rows;
+        for row in &mut rows {
+            row.line += default_layout.skipped_lines;
+        }
+
+        let header_index = rows.iter().position(|row| row.line > self.skipped_lines)?;
+        Some((rows, header_index))
+    }
+
     /// Returns the default layout, the text below the skipped lines, and its rows for each possible delimiter.
     fn sample(head: &str, options: &CsvOptions) -> (Self, String, Vec<RowSample>) {
         // Spreadsheets write a `sep=` line to declare the delimiter.
@@ -270,7 +289,7 @@ fn is_number(cell: &str) -> bool {
 }
 
 /// The position of the time column if the row is a header.
-fn time_column(row: &Record, options: &CsvOptions) -> Option<usize> {
+pub(super) fn time_column(row: &Record, options: &CsvOptions) -> Option<usize> {
     let names = unique_names(row.cells());
     if options.time.is_empty() {
         return names.iter().position(|name| is_time_name(name));

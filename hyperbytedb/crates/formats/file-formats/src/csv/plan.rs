@@ -12,12 +12,15 @@ use super::survey::FileSurvey;
 use super::table::CsvTable;
 use super::time::TimeZoneSpec;
 use super::value::NumberNotation;
-use super::{CsvDialect, CsvError, CsvOptions, CsvSource, DecimalMark};
+use super::{
+    CsvDialect, CsvError, CsvOptions, CsvSource, DecimalMark, signed_numbers, skipped_names,
+};
 
 /// Describes how to read a file.
 pub struct CsvPlan {
     pub(super) options: CsvOptions,
     layout: CsvLayout,
+    skipped_names_note: Option<String>,
     explicit_zone: Option<TimeZoneSpec>,
     shortest_rows: ShortestRows,
     pub(super) survey: FileSurvey,
@@ -49,6 +52,7 @@ impl CsvPlan {
         let mut head = Vec::new();
         source.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
         let layout = CsvLayout::detect(&head, options)?;
+        let skipped_names_note = skipped_names::note(&head, layout, options);
         let source = BufReader::with_capacity(64 << 10, Cursor::new(head).chain(source));
 
         let new_reader = |source: CsvSource<'a>| {
@@ -77,6 +81,7 @@ impl CsvPlan {
         let plan = Self {
             options: options.clone(),
             layout,
+            skipped_names_note,
             explicit_zone,
             shortest_rows,
             survey,
@@ -156,7 +161,9 @@ impl CsvPlan {
             .into_iter()
             .chain(self.name_column_note())
             .chain(self.survey.notes.0.iter().cloned())
+            .chain(self.skipped_names_note.clone())
             .chain(self.separator_note())
+            .chain(signed_numbers::note(&self.survey.fields.profiles))
             .collect()
     }
 

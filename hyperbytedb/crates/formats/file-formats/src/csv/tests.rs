@@ -5,6 +5,7 @@ mod dialects;
 mod overwrites;
 mod preview;
 mod round_trip;
+mod surprises;
 mod tables;
 mod times;
 

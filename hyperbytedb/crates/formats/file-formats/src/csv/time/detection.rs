@@ -101,15 +101,23 @@ struct FormatCandidate {
 
 impl FormatCandidate {
     /// Warns of the current row's time if it is improbable, unless an earlier one was.
-    fn check_probability(&mut self, row: &RowBuffer<'_>, now_ns: i64, unit_option: &str) {
+    fn check_probability(&mut self, row: &RowBuffer<'_>, now_ns: i64, has_precision: bool) {
         let (Ok(time), None) = (self.parsed, &self.timeline.note) else {
             return;
         };
 
         let format = self.parser.format_for(&row.table);
-        let is_detected = !self.parser.is_from_options;
+        let is_named = self.parser.is_from_options
+            || self.parser.declared_format(&row.table).is_some()
+            || has_precision && matches!(format, TimeFormat::Unix(_));
+        let unit_option = if has_precision {
+            "--precision"
+        } else {
+            "--time-format"
+        };
+
         self.timeline.note =
-            ImprobableTime::find(format, is_detected, row.time(), time.earliest(), now_ns).map(
+            ImprobableTime::find(format, !is_named, row.time(), time.earliest(), now_ns).map(
                 |reason| reason.describe(&row.table.time_name(), &time_cell(row), unit_option),
             );
     }
@@ -238,14 +246,9 @@ impl TimeDetector {
         }
 
         self.eliminate(row);
-        let unit_option = if self.has_precision {
-            "--precision"
-        } else {
-            "--time-format"
-        };
         for candidate in &mut self.candidates {
             candidate.timeline.record(row, candidate.parsed);
-            candidate.check_probability(row, self.now_ns, unit_option);
+            candidate.check_probability(row, self.now_ns, self.has_precision);
             if candidate.parser.assumes_day_first()
                 && let Ok(time) = candidate.parsed
             {

@@ -7,7 +7,8 @@ use super::{TimeFormat, plausible_coarse_unit};
 use crate::csv::error::ExampleCell;
 
 const YEAR_NS: i64 = 365 * DAY_NS;
-/// Days since 1858, as astronomers count them, lie 41 years later when they are read as a spreadsheet's.
+/// Days since 1858, as astronomers count them, lie 41 years later when they are read as a spreadsheet's. Seconds since
+/// 1904, as LabVIEW counts them, lie 66 years later when they are read as Unix times.
 const MAX_AHEAD_NS: i64 = 20 * YEAR_NS;
 
 /// Why a time is probably misread.
@@ -16,11 +17,14 @@ pub(super) enum ImprobableTime {
     /// A number falls into 1970, but is a plausible time in this unit.
     WrongUnit(&'static str),
     /// A number that was detected as a spreadsheet's date falls into this year, decades ahead.
-    FarAhead(i32),
+    SpreadsheetDateFarAhead(i32),
+    /// The same for a number that was detected as a Unix time.
+    UnixTimeFarAhead(i32),
 }
 
 impl ImprobableTime {
-    /// Checks a `text` that `format` has read as `time_ns`. `is_detected` means that no option names the format.
+    /// Checks a `text` that `format` has read as `time_ns`. `is_detected` means that neither an option nor an
+    /// annotation names the format.
     pub fn find(
         format: &TimeFormat,
         is_detected: bool,
@@ -28,16 +32,16 @@ impl ImprobableTime {
         time_ns: i64,
         now_ns: i64,
     ) -> Option<Self> {
+        let is_far_ahead = is_detected && time_ns > now_ns.saturating_add(MAX_AHEAD_NS);
+        let year = || DateTime::from_timestamp_nanos(time_ns).year();
+
         match format {
             TimeFormat::Unix(_) | TimeFormat::DateOrUnix(_) if (0..YEAR_NS).contains(&time_ns) => {
                 plausible_coarse_unit(text).map(Self::WrongUnit)
             }
-            TimeFormat::SpreadsheetDays
-                if is_detected && time_ns > now_ns.saturating_add(MAX_AHEAD_NS) =>
-            {
-                Some(Self::FarAhead(
-                    DateTime::from_timestamp_nanos(time_ns).year(),
-                ))
+            TimeFormat::Unix(_) if is_far_ahead => Some(Self::UnixTimeFarAhead(year())),
+            TimeFormat::SpreadsheetDays if is_far_ahead => {
+                Some(Self::SpreadsheetDateFarAhead(year()))
             }
             _ => None,
         }
@@ -50,7 +54,11 @@ impl ImprobableTime {
                 "column {column:?}: {cell} is read as a time in 1970; if that is wrong, use {unit_option} '{unit}', and \
                  split the file if its rows have different units"
             ),
-            Self::FarAhead(year) => format!(
+            Self::UnixTimeFarAhead(year) => format!(
+                "column {column:?}: {cell} is read as a Unix time, which lies in {year}; if it counts from another \
+                 year than 1970, as LabVIEW's times do, convert the column first"
+            ),
+            Self::SpreadsheetDateFarAhead(year) => format!(
                 "column {column:?}: {cell} is read as a spreadsheet's date, which lies in {year}; if it is a modified \
                  Julian date, subtract 15018 from the column first"
             ),

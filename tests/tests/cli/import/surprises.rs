@@ -1,0 +1,59 @@
+//! What `import` says about files that it stores, but probably not as they were meant.
+
+use serde_json::json;
+
+use super::ImportFixture;
+
+const PRICES: &str = "Date,Symbol,Close\n2026-01-29,XYZ,$91.73\n2026-01-30,XYZ,$88.04\n";
+
+#[test]
+fn prices_that_become_text_are_named_and_the_advice_stores_numbers() {
+    const NOTE: &str = r#"column "Close": numbers with a sign, such as "$91.73" (line 2)"#;
+    let fixture = ImportFixture::new();
+    let path = fixture.write_file("m.csv", PRICES);
+
+    let url = "/api/v1/import?file_name=m.csv&tags=Symbol&dry_run=true";
+    let preview = fixture.client().send("POST", url, &[], PRICES).unwrap();
+    let warning = preview.json()["warnings"][0].clone();
+    assert!(warning.as_str().unwrap().starts_with(NOTE), "{warning}");
+
+    for options in [&["--tags=Symbol", "--dry-run"][..], &["--tags=Symbol"]] {
+        let output = fixture.import(&path, options);
+        assert_eq!(output.status, Some(0), "{output:?}");
+        assert!(output.stderr.contains(NOTE), "{output:?}");
+    }
+
+    fixture.rows("ALTER MEASUREMENT m DROP FIELD Close");
+    fixture.write_file("m.csv", PRICES.replace('$', ""));
+    let output = fixture.import(&path, &["--tags=Symbol"]);
+
+    assert_eq!(output.status, Some(0), "{output:?}");
+    assert_eq!(fixture.rows("SELECT max(Close) FROM m")[0][1], json!(91.73));
+}
+
+#[test]
+fn options_that_are_advised_for_skipped_names_work_in_a_shell() {
+    let fixture = ImportFixture::new();
+    let text =
+        "Price,\"Close, adj.\",Today's $HOME\nTicker,XYZ,XYZ\nDate,,\n2026-01-29,91.73,4700\n";
+    let path = fixture.write_file("m.csv", text);
+    let output = fixture.import(&path, &["--dry-run"]);
+    let advice = output
+        .stderr
+        .lines()
+        .find_map(|line| line.split_once("to take them, use "));
+
+    process_tests::advice::follow_against(
+        &format!("`hyperbytedb import {path} --db d {}`", advice.unwrap().1),
+        "hyperbytedb import",
+        fixture.node.url(),
+    );
+
+    assert_eq!(
+        fixture.rows("SHOW FIELD KEYS"),
+        [
+            [json!("Close, adj."), json!("float")],
+            [json!("Today's $HOME"), json!("float")]
+        ]
+    );
+}
