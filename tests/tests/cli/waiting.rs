@@ -58,3 +58,24 @@ fn csv_import_says_why_the_node_delays_its_check_of_the_tags() {
     );
     assert_eq!(node.client().rows("d", "SELECT v FROM m").len(), 1);
 }
+
+#[test]
+fn import_reports_a_503_without_a_body_once() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    fs::write(sandbox.path().join("points"), "m v=1 1").unwrap();
+    let writes = AtomicU32::new(0);
+    let refuse_two_writes = move |head: &str, _: &[u8]| {
+        let is_refused = head.contains("/write") && writes.fetch_add(1, Ordering::Relaxed) < 2;
+        is_refused.then_some(("503 Service Unavailable", ""))
+    };
+    let proxy = HttpFaultProxy::with_interceptor(node.address(), 0, Box::new(refuse_two_writes));
+
+    let arguments = ["import", "points", "--db=d", "--url", &proxy.url()];
+    let output = tools::run(&mut sandbox.command(&arguments));
+
+    let notices = output.matches("retrying: 503 Service Unavailable");
+    assert_eq!(notices.count(), 1, "{output}");
+    assert_eq!(node.client().rows("d", "SELECT v FROM m").len(), 1);
+}

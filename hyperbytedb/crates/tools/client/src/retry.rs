@@ -19,6 +19,9 @@ const MAX_ATTEMPTS: u32 = 60;
 /// A single attempt also fails if the server has just closed an idle connection, which is not worth a message.
 const FAILURES_BEFORE_NOTICE: u32 = 2;
 
+/// The reason for a 503 without a body, which a proxy may send.
+const MISSING_REASON: &str = "503 Service Unavailable";
+
 /// Whether the current outage has been reported. All workers of a command meet it at once.
 static IS_OUTAGE_REPORTED: AtomicBool = AtomicBool::new(false);
 
@@ -64,7 +67,12 @@ pub fn write_with_retry(
             Ok(response) if response.status == 503 && attempts < MAX_ATTEMPTS => {
                 let delay = Duration::from_secs(response.retry_after.unwrap_or(1).clamp(1, 60));
                 let response_body = session.read_to_end(response.body)?;
-                on_backoff(&String::from_utf8_lossy(&response_body));
+                let reason = String::from_utf8_lossy(&response_body);
+                on_backoff(if reason.trim().is_empty() {
+                    MISSING_REASON
+                } else {
+                    &reason
+                });
                 sleep(delay);
             }
             Ok(response) => {
