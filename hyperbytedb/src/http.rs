@@ -32,6 +32,7 @@ pub use common::error::HttpError;
 pub use common::format::ResponseFormat;
 pub use common::request::{Admission, RequestParameters};
 pub use common::response::{HttpResponse, ResponseBody};
+pub use common::version::VersionRule;
 pub use dispatch::{Dispatcher, RouteBackends};
 pub use layers::access::HttpGate;
 pub use layers::access_log::AccessLog;

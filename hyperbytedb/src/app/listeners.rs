@@ -21,7 +21,7 @@ use tokio::task::JoinHandle;
 use super::{AppError, peer_port, settings};
 use crate::http::{
     AccessLog, ClickHouseBackends, ClickHouseService, GateOpener, HandleErrorLayer, HttpService,
-    ResponseHeaders, StartGate, client_refusal, serve_only_peers, starting_refusal,
+    ResponseHeaders, StartGate, VersionRule, client_refusal, serve_only_peers, starting_refusal,
 };
 
 /// Each optional port gets this fraction of `server.max_connections`, and the main port the rest. Together they stay
@@ -184,9 +184,10 @@ impl HttpServers {
             replaces_v2: config.influxdb2.is_replaced,
         };
         let drain = DrainLayer::new(body_limits);
-        let refusal = starting_refusal(progress.clone(), drain.clone(), errors);
+        let versions = VersionRule::new(&config.server);
+        let refusal = starting_refusal(progress.clone(), versions, drain.clone(), errors);
         let peers = config.has_peer_port.then(|| {
-            let forbidden = client_refusal(drain, errors);
+            let forbidden = client_refusal(versions, drain, errors);
             Port::start_for_peers(
                 config,
                 optional_settings,

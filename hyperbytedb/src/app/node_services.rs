@@ -28,7 +28,9 @@ use subscriber::Subscriber;
 use tower::Layer;
 
 use super::{AppError, settings};
-use crate::http::{ActiveBackups, CompactionQueue, Dispatcher, HttpGate, RouteBackends};
+use crate::http::{
+    ActiveBackups, CompactionQueue, Dispatcher, HttpGate, RouteBackends, VersionRule,
+};
 
 /// The components shared by the services of a node.
 pub(super) struct SharedComponents {
@@ -232,6 +234,7 @@ impl NodeServices {
             // The path is made absolute, because external programs may have another working directory.
             data_dir: std::path::absolute(&config.storage.data_dir).unwrap_or_default(),
             auth_enabled: config.auth.enabled,
+            versions: VersionRule::new(&config.server),
             console_enabled: config.console.enabled,
             replaces_v2: config.influxdb2.is_replaced,
             max_decompressed_body_bytes: config.server.decompressed_body_limit(),

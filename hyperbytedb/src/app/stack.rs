@@ -10,9 +10,9 @@ use std::convert::Infallible;
 use bytes::Bytes;
 use config::Config;
 use http_server::layers::{
-    AuthenticateLayer, CheckOriginLayer, DrainLayer, IdentifyLayer, InFlightLayer,
-    InFlightRequests, LoopGuardLayer, MetricsLayer, RateLimitLayer, ReceiveLayer, ShedLayer,
-    TimeoutLayer, TraceLayer,
+    AuthenticateLayer, CheckOriginLayer, DrainLayer, InFlightLayer, InFlightRequests,
+    LoopGuardLayer, MetricsLayer, RateLimitLayer, ReceiveLayer, ShedLayer, TimeoutLayer,
+    TraceLayer,
 };
 use hyper::body::Body;
 use hyper::http::Extensions;
@@ -25,8 +25,8 @@ use tower_http::compression::predicate::{Predicate, SizeAbove};
 use super::settings;
 use crate::http::{
     COMPRESSION_LEVEL, ClickHouseSwitch, Dispatcher, HandleErrorLayer, HttpError, HttpGate,
-    HttpOriginGuard, LogRefusedWritesLayer, MIN_COMPRESSED_BYTES, ResponseFormat, metric_label,
-    request_class,
+    HttpOriginGuard, LogRefusedWritesLayer, MIN_COMPRESSED_BYTES, ResponseFormat, VersionRule,
+    metric_label, request_class,
 };
 
 /// Builds the middleware stack, outermost layer first.
@@ -51,7 +51,7 @@ where
     ServiceBuilder::new()
         // This layer is outermost, so that every response, including errors from the layers below, carries a request id
         // and the version header that clients look for.
-        .layer(IdentifyLayer)
+        .layer(VersionRule::new(&config.server).identify_layer())
         .layer(InFlightLayer(in_flight))
         .layer(TraceLayer::new(metric_label))
         .layer(MetricsLayer::new(metric_label))

@@ -11,3 +11,4 @@ pub mod request;
 pub mod response;
 pub mod retry;
 pub mod target;
+pub mod version;

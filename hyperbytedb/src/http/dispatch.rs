@@ -41,6 +41,7 @@ use super::common::format::ResponseFormat;
 use super::common::request::{Admission, HttpRequest};
 use super::common::response::{HttpResponse, json, no_content};
 use super::common::retry::RetryAfterMiss;
+use super::common::version::VersionRule;
 use super::route_table::{self, Route, RouteAction};
 use super::v1::{ping, policies_as_buckets, query, remote_read, remote_write, write};
 use super::v2::{delete, management};
@@ -77,6 +78,7 @@ pub struct RouteBackends {
     pub iceberg_catalog: Option<IcebergCatalog>,
     /// Whether authentication is on.
     pub auth_enabled: bool,
+    pub versions: VersionRule,
     /// Whether the web console is enabled.
     pub console_enabled: bool,
     /// Whether the node takes the place of an InfluxDB 2.x.
@@ -186,13 +188,14 @@ impl RouteBackends {
         json(StatusCode::OK, &vars)
     }
 
-    fn probe(&self) -> ping::HealthProbe<'_> {
+    fn probe(&self, request: &HttpRequest) -> ping::HealthProbe<'_> {
         ping::HealthProbe {
             engine: &self.engine,
             cluster: self.cluster.as_deref(),
             panicked_workers: &self.panicked_workers,
             mirror: &self.mirror,
             auth_enabled: self.auth_enabled,
+            version: self.versions.choose(&request.parameters, &request.headers),
         }
     }
 
@@ -339,10 +342,15 @@ impl RouteBackends {
             RouteAction::PrometheusRead => {
                 Box::pin(remote_read::handle(&self.reads, request, engine)).await
             }
-            RouteAction::Ping => Ok(ping::ping(parameters, &request.headers)),
+            RouteAction::Ping => {
+                let version = self.versions.choose_for_ping(parameters, &request.headers);
+                Ok(ping::ping(parameters, version))
+            }
             RouteAction::Status => Ok(no_content()),
-            RouteAction::Health => Ok(self.probe().health()),
-            RouteAction::Ready => Box::pin(self.probe().ready(parameters, &self.diagnostics)).await,
+            RouteAction::Health => Ok(self.probe(request).health()),
+            RouteAction::Ready => {
+                Box::pin(self.probe(request).ready(parameters, &self.diagnostics)).await
+            }
             RouteAction::Metrics => monitoring::metrics(&request.method, self.scrape.as_ref()),
             RouteAction::DebugVars => Ok(self.debug_vars()),
             RouteAction::LogLevel => monitoring::log_level(&request.method, parameters),

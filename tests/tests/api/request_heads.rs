@@ -390,3 +390,34 @@ fn ping_reports_a_version_of_2x_only_to_a_token_or_a_session() {
         verbose.header("x-influxdb-version")
     );
 }
+
+#[test]
+fn node_with_report_v2_version_reports_1x_only_to_a_password() {
+    let sandbox = Sandbox::new().with("server", "report_v2_version", "true");
+    let node = sandbox.start();
+
+    for (parameters, authorization, prefix) in [
+        ("", None, "v2."),
+        ("u=&p=", None, "v2."),
+        ("", Some("Token any"), "v2."),
+        ("", Some("Bearer any"), "v2."),
+        ("", Some("Token a:b"), "1."),
+        ("", Some("Basic YTpi"), "1."),
+        ("u=a&p=b", None, "1."),
+    ] {
+        let headers = Vec::from_iter(authorization.map(|value| ("Authorization", value)));
+        for path in ["/", "/ping", "/health", "/query", "/unknown"] {
+            let target = format!("{path}?verbose=true&{parameters}");
+            let reply = node.client().send("GET", &target, &headers, ()).unwrap();
+
+            let version = reply.header("x-influxdb-version");
+            assert!(
+                version.starts_with(prefix),
+                "{target} {headers:?}: {version}"
+            );
+            if matches!(path, "/ping" | "/health") {
+                assert_eq!(reply.json()["version"], version, "{target} {headers:?}");
+            }
+        }
+    }
+}

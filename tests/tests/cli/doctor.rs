@@ -105,6 +105,25 @@ fn doctor_reports_whether_switching_is_safe() {
     );
 }
 
+#[test]
+fn doctor_blames_only_the_version_on_a_node_that_reports_2x() {
+    let influxdb = InfluxDb::start();
+    let sandbox = Sandbox::new().with("server", "report_v2_version", "true");
+    let node = sandbox.start();
+    let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs();
+    for server in [influxdb.client(), node.client()] {
+        populate(server, now);
+    }
+
+    let (status, text) = run_doctor(&sandbox, influxdb.client().url(), &node, &[]);
+
+    assert_eq!(status, Some(5), "{text}");
+    assert!(text.contains("turn server.report_v2_version off"), "{text}");
+    assert!(!text.contains("SELECT") && !text.contains("SHOW"), "{text}");
+    let alone = sandbox.command(&["doctor", "--to", node.url()]).output();
+    assert!(alone.as_ref().unwrap().status.success(), "{alone:?}");
+}
+
 /// Doctor replays the typical requests of each client. Users run the same checks as this test.
 #[test]
 fn client_checks_pass_without_influxdb() {

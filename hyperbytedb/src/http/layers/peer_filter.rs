@@ -6,7 +6,7 @@
 
 use std::future::ready;
 
-use http_server::layers::{DrainLayer, IdentifyLayer, REPLICATED};
+use http_server::layers::{DrainLayer, REPLICATED};
 use hyper::{Method, Request};
 use tower::{BoxError, ServiceBuilder, ServiceExt, service_fn};
 
@@ -14,6 +14,7 @@ use super::error_response::HandleErrorLayer;
 use super::start_gate::StartGate;
 use crate::http::common::error::PeersOnly;
 use crate::http::common::response::HttpResponse;
+use crate::http::common::version::VersionRule;
 use crate::http::route_table::has_wal_entries;
 use crate::http::service::HttpService;
 
@@ -32,9 +33,13 @@ pub fn serve_only_peers(gate: StartGate, refusal: HttpService) -> HttpService {
 
 /// A service that answers every request with 403.
 #[must_use]
-pub fn client_refusal(drain: DrainLayer, errors: HandleErrorLayer) -> HttpService {
+pub fn client_refusal(
+    versions: VersionRule,
+    drain: DrainLayer,
+    errors: HandleErrorLayer,
+) -> HttpService {
     let layers = ServiceBuilder::new()
-        .layer(IdentifyLayer)
+        .layer(versions.identify_layer())
         .layer(drain)
         .layer(errors);
     let refuse = |_request| ready(Err::<HttpResponse, BoxError>(PeersOnly.into()));

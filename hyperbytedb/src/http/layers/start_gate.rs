@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use http_server::layers::{DrainLayer, IdentifyLayer};
+use http_server::layers::{DrainLayer, query_string};
 use hyper::body::Incoming;
 use hyper::header::{HeaderValue, RETRY_AFTER};
 use hyper::{Request, StatusCode};
@@ -20,7 +20,9 @@ use tower::{BoxError, Service, ServiceBuilder, ServiceExt};
 
 use super::error_response::HandleErrorLayer;
 use crate::http::common::error::{RETRY_AFTER_SECONDS, Starting};
+use crate::http::common::request::RequestParameters;
 use crate::http::common::response::{HttpResponse, json};
+use crate::http::common::version::VersionRule;
 use crate::http::service::HttpService;
 use crate::http::v1::ping::health_body;
 
@@ -124,23 +126,34 @@ fn is_probe<B>(request: &Request<B>) -> bool {
 #[must_use]
 pub fn starting_refusal(
     progress: Arc<StartupProgress>,
+    versions: VersionRule,
     drain: DrainLayer,
     errors: HandleErrorLayer,
 ) -> HttpService {
     let layers = ServiceBuilder::new()
-        .layer(IdentifyLayer)
+        .layer(versions.identify_layer())
         .layer(drain)
         .layer(errors);
-    let refuse = move |request| ready(refuse(&request, Starting(progress.step())));
+    let refuse = move |request| ready(refuse(&request, Starting(progress.step()), versions));
     HttpService::new(layers.service_fn(refuse))
 }
 
-fn refuse<B>(request: &Request<B>, starting: Starting) -> Result<HttpResponse, BoxError> {
+fn refuse<B>(
+    request: &Request<B>,
+    starting: Starting,
+    versions: VersionRule,
+) -> Result<HttpResponse, BoxError> {
     if !is_probe(request) {
         return Err(starting.into());
     }
 
-    let body = health_body("fail", &starting.to_string());
+    let query = query_string(request.uri(), request.extensions());
+    let version = versions.choose(
+        &RequestParameters::from_query_string(query),
+        request.headers(),
+    );
+    let body = health_body("fail", &starting.to_string(), version);
+
     let mut response = json(StatusCode::SERVICE_UNAVAILABLE, &body);
     let retry_after = HeaderValue::from_static(RETRY_AFTER_SECONDS);
     response.headers_mut().insert(RETRY_AFTER, retry_after);

@@ -76,7 +76,7 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         counter: Some(|statistics| &statistics.ping_requests),
         description: "Returns 204. With `verbose=true`, it returns the version in the body instead. The version is \
         always in the `X-Influxdb-Version` header. It is [that of 2.x](tokens.md#what-a-token-changes) for a token or a \
-        session.",
+        session, and with `server.report_v2_version` for any request without a password.",
         example: r#"curl --fail --head "$HYPERBYTEDB_URL/ping""#,
         ..Route::probe("/ping", "GET, HEAD", RouteAction::Ping)
     },

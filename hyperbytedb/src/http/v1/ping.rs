@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use auth::{Credentials, NO_ADMIN_WARNING, session_key};
+use auth::NO_ADMIN_WARNING;
 use daemon::worker::PanickedWorkers;
-use http_server::layers::{V2_VERSION, VERSION, X_VERSION};
+use http_server::layers::X_VERSION;
 use http_server::server::certificate_warning;
 use hyper::header::HeaderValue;
-use hyper::{HeaderMap, Response, StatusCode};
+use hyper::{Response, StatusCode};
 use mirror::MirrorStatus;
 use replication::{Cluster, MemberState};
 use services::monitor::Diagnostics;
@@ -22,13 +22,7 @@ const NO_KNOWN_ADMIN_WARNING: &str = "no admin exists on this node yet. Unless i
     one, anybody can become one: create the first with CREATE USER … WITH ALL PRIVILEGES";
 
 /// `/ping`: 204, or the version if `verbose` is set.
-pub fn ping(parameters: &RequestParameters, headers: &HeaderMap) -> HttpResponse {
-    let version = if is_v2_client(parameters, headers) {
-        V2_VERSION
-    } else {
-        VERSION
-    };
-
+pub fn ping(parameters: &RequestParameters, version: &'static str) -> HttpResponse {
     let mut response = match parameters.get("verbose") {
         Some(verbose) if verbose != "0" && verbose != "false" => {
             json(StatusCode::OK, &serde_json::json!({ "version": version }))
@@ -41,22 +35,6 @@ pub fn ping(parameters: &RequestParameters, headers: &HeaderMap) -> HttpResponse
     response
 }
 
-/// Decides from the form of the credentials alone, so that this public route does not tell whether they are valid. Clients
-/// of 1.x may send a token too, as a password or with `Bearer`.
-fn is_v2_client(parameters: &RequestParameters, headers: &HeaderMap) -> bool {
-    if parameters
-        .get("p")
-        .is_some_and(|password| !password.is_empty())
-    {
-        return false;
-    }
-
-    match Credentials::from_headers(headers) {
-        Some(credentials) => matches!(credentials, Credentials::Token(_)),
-        None => session_key(headers).is_some(),
-    }
-}
-
 /// The parts of a node that `/health` and `/ready` look at.
 pub struct HealthProbe<'a> {
     pub engine: &'a Engine,
@@ -65,6 +43,8 @@ pub struct HealthProbe<'a> {
     pub panicked_workers: &'a PanickedWorkers,
     pub mirror: &'a MirrorStatus,
     pub auth_enabled: bool,
+    /// The version of InfluxDB to report.
+    pub version: &'static str,
 }
 
 impl HealthProbe<'_> {
@@ -82,10 +62,13 @@ impl HealthProbe<'_> {
 
     fn verdict(&self, problem: Option<String>) -> HttpResponse {
         let (status, mut body) = match problem {
-            None => (StatusCode::OK, health_body("pass", &ready_message(self))),
+            None => (
+                StatusCode::OK,
+                health_body("pass", &ready_message(self), self.version),
+            ),
             Some(problem) => (
                 StatusCode::SERVICE_UNAVAILABLE,
-                health_body("fail", &problem),
+                health_body("fail", &problem, self.version),
             ),
         };
         if let Some(cluster) = self.cluster {
@@ -133,9 +116,9 @@ impl HealthProbe<'_> {
 }
 
 /// The body of `/health`, as in InfluxDB.
-pub fn health_body(verdict: &str, message: &str) -> serde_json::Value {
+pub fn health_body(verdict: &str, message: &str, version: &str) -> serde_json::Value {
     serde_json::json!({
-        "checks": [], "message": message, "name": "influxdb", "status": verdict, "version": VERSION,
+        "checks": [], "message": message, "name": "influxdb", "status": verdict, "version": version,
     })
 }
 

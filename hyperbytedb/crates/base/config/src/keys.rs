@@ -177,6 +177,10 @@ section! {
         pub unix_socket_permissions: String = "0700".into(),
         /// Name or number of the group that owns the Unix socket. Empty = the group of the process.
         pub unix_socket_group: String = String::new(),
+        /// Report a version of InfluxDB 2.x, in the header `X-Influxdb-Version` and in `/health`, to every request that has no
+        /// password. Turn it on if the node replaces 2.x, because some programs
+        /// [choose their protocol by the version](tokens.md#what-a-token-changes).
+        pub report_v2_version: bool = false,
         /// Headers to add to every response, as a section of names and values. In the environment, append `__` and the
         /// name of a header to the variable.
         pub response_headers: BTreeMap<String, String> = BTreeMap::new(),

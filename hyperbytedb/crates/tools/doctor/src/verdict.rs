@@ -134,7 +134,13 @@ fn summarize_reply(reply: &Response, body: &ResponseBody) -> String {
     format!("{} {text}", reply.status).trim_end().to_string()
 }
 
+/// Returns true for the version that a node reports with `server.report_v2_version`.
+pub(crate) fn is_v2_version(version: &str) -> bool {
+    version.starts_with("v2.")
+}
+
 fn compare_headers(collector: &mut DifferenceCollector, old: &Response, new: &Response) {
+    let is_ping = collector.exchange.request.target.starts_with("/ping");
     let mut check = |kind, name: &str, is_same: fn(&str, &str) -> bool| {
         let old = old.header(name);
         let new = new.header(name);
@@ -150,10 +156,13 @@ fn compare_headers(collector: &mut DifferenceCollector, old: &Response, new: &Re
         };
         normalize(old) == normalize(new)
     });
-    // Clients choose their API based on this header.
-    check(DifferenceKind::Version, "X-Influxdb-Version", |old, new| {
-        !old.starts_with("1.") || new.starts_with("1.")
-    });
+    // Clients choose their API based on this header. If a node reports 2.x, only the ping says so, or that one
+    // difference would hide all others.
+    if is_ping || !is_v2_version(new.header("X-Influxdb-Version")) {
+        check(DifferenceKind::Version, "X-Influxdb-Version", |old, new| {
+            !old.starts_with("1.") || new.starts_with("1.")
+        });
+    }
     check(DifferenceKind::RetryAfter, "Retry-After", |old, new| {
         old.is_empty() == new.is_empty()
     });

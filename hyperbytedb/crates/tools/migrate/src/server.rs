@@ -122,7 +122,9 @@ fn refusal_of_v2(connection: &Connection) -> Option<ConnectionError> {
     let health = connection.request_json(hyper::Method::GET, "/health", None, QUERY_TIMEOUT);
     let health = health.ok()?;
     let version = health["version"].as_str()?.trim_start_matches('v');
-    version.starts_with("2.").then(|| {
+    // A node with `server.report_v2_version` has such a version too, but its own errors are right.
+    let is_influxdb_2 = version.starts_with("2.") && !version.contains("-hyperbytedb.");
+    is_influxdb_2.then(|| {
         ConnectionError::Rejected(format!(
             "{} is an InfluxDB 2.x, which is migrated only from files: give --from the output of `influx backup`, or the \
              directory with influxd.bolt",

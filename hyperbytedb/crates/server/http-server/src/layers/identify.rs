@@ -8,11 +8,11 @@ use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::{Request, Response};
 use tower::{Layer, Service};
 
-use super::{FinishFuture, FinishResponse, RequestId};
+use super::{FinishFuture, FinishResponse, RequestId, query_string};
 
 /// The version reported to clients. They choose a protocol by testing it for the prefix `1.`.
 pub const VERSION: &str = concat!("1.12.4-hyperbytedb.", env!("CARGO_PKG_VERSION"));
-/// The version that `/ping` reports to clients of InfluxDB 2.x, some of which test it for the prefix `v2.`.
+/// The version reported to clients of InfluxDB 2.x, some of which test it for the prefix `v2.`.
 pub const V2_VERSION: &str = concat!("v2.7.12-hyperbytedb.", env!("CARGO_PKG_VERSION"));
 /// The longest id that is accepted from a client.
 const MAX_ID_BYTES: usize = 128;
@@ -26,15 +26,31 @@ const X_BUILD: HeaderName = HeaderName::from_static("x-influxdb-build");
 /// The number of headers added to every response.
 const ADDED_HEADER_COUNT: usize = 4;
 
+/// Returns the version for a request with this query string and these headers.
+type ChooseVersion = fn(&str, &HeaderMap) -> &'static str;
+
 /// Wraps services in [`Identify`].
 #[derive(Debug, Clone, Copy)]
-pub struct IdentifyLayer;
+pub struct IdentifyLayer {
+    choose_version: ChooseVersion,
+}
+
+impl IdentifyLayer {
+    /// `choose_version` gets the query string and the headers of each request.
+    #[must_use]
+    pub fn new(choose_version: ChooseVersion) -> Self {
+        Self { choose_version }
+    }
+}
 
 impl<S> Layer<S> for IdentifyLayer {
     type Service = Identify<S>;
 
     fn layer(&self, inner: S) -> Identify<S> {
-        Identify { inner }
+        Identify {
+            inner,
+            choose_version: self.choose_version,
+        }
     }
 }
 
@@ -42,6 +58,7 @@ impl<S> Layer<S> for IdentifyLayer {
 #[derive(Debug, Clone)]
 pub struct Identify<S> {
     inner: S,
+    choose_version: ChooseVersion,
 }
 
 impl<S, In, Out> Service<Request<In>> for Identify<S>
@@ -59,20 +76,26 @@ where
     fn call(&mut self, mut request: Request<In>) -> Self::Future {
         let id = client_request_id(request.headers()).unwrap_or_else(generate_request_id);
         request.extensions_mut().insert(RequestId(id.clone()));
-        FinishFuture::new(self.inner.call(request), AddHeaders(id))
+
+        let query = query_string(request.uri(), request.extensions());
+        let version = (self.choose_version)(query, request.headers());
+        FinishFuture::new(self.inner.call(request), AddHeaders { id, version })
     }
 }
 
-/// Adds the headers, including this id, to a response.
+/// Adds the headers, including the request's id and its version, to a response.
 #[derive(Debug)]
-pub struct AddHeaders(Arc<str>);
+pub struct AddHeaders {
+    id: Arc<str>,
+    version: &'static str,
+}
 
 impl<Out, E> FinishResponse<Result<Response<Out>, E>> for AddHeaders {
     type Output = Result<Response<Out>, E>;
 
     fn finish(self, result: Self::Output) -> Self::Output {
         let mut response = result?;
-        add_headers(response.headers_mut(), self.0);
+        add_headers(response.headers_mut(), self.id, self.version);
         Ok(response)
     }
 }
@@ -91,7 +114,7 @@ fn generate_request_id() -> Arc<str> {
     Arc::from(&*uuid::Uuid::new_v4().hyphenated().encode_lower(&mut text))
 }
 
-fn add_headers(headers: &mut HeaderMap, id: Arc<str>) {
+fn add_headers(headers: &mut HeaderMap, id: Arc<str>, version: &'static str) {
     // Reserve space for all added headers at once. Most responses already have enough capacity.
     headers.reserve(ADDED_HEADER_COUNT);
     if let Ok(id) = HeaderValue::from_maybe_shared(Bytes::from_owner(Arc::<[u8]>::from(id))) {
@@ -100,7 +123,7 @@ fn add_headers(headers: &mut HeaderMap, id: Arc<str>) {
     }
     headers
         .entry(X_VERSION)
-        .or_insert(HeaderValue::from_static(VERSION));
+        .or_insert(HeaderValue::from_static(version));
     headers.insert(X_BUILD, HeaderValue::from_static("OSS"));
 }
 
@@ -131,7 +154,7 @@ mod tests {
             assert_eq!(request_id.as_deref(), Some("mine"));
             Ok::<_, std::convert::Infallible>(Response::new(()))
         });
-        let mut service = IdentifyLayer.layer(inner);
+        let mut service = IdentifyLayer::new(|_, _| VERSION).layer(inner);
         let request = Request::builder()
             .header("x-request-id", "mine")
             .body(())

@@ -8,6 +8,7 @@ use super::check::QueryCheck;
 use super::{Examination, ExamineError, Side, Stage};
 use crate::report::ServerVersions;
 use crate::request::{Request, Response};
+use crate::verdict::is_v2_version;
 
 /// Allows for request latency and for the one-second resolution of the `Date` header.
 const MAX_CLOCK_SKEW: Duration = Duration::from_secs(2);
@@ -44,6 +45,14 @@ impl Examination<'_> {
             old: version(0),
             new: version(1),
         };
+
+        if versions.old.starts_with("1.") && is_v2_version(&versions.new) {
+            self.notes.push(
+                "the node reports a version of 2.x, which clients of 1.x may refuse: turn server.report_v2_version off \
+                 unless clients of 2.x need it"
+                    .to_string(),
+            );
+        }
 
         if let [Some((_, Some(old))), Some((_, Some(new)))] = responses[..]
             && old.abs_diff(new) > MAX_CLOCK_SKEW.as_secs()
