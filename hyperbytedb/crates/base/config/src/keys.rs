@@ -405,7 +405,8 @@ section! {
         /// alert skips such runs.
         pub max_delay: DurationSetting = "1h".into(),
         /// After the node starts, tasks that check data or send requests wait this long before they make their missed
-        /// runs, so that agents can first deliver the points that they have buffered. `0s` = no wait.
+        /// runs, so that agents can first deliver the points that they have buffered. If the clock is behind, alerts
+        /// wait up to twelve times as long for it to be corrected. `0s` = no wait.
         pub start_delay: DurationSetting = "15s".into(),
     }
 }

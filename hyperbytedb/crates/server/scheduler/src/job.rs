@@ -157,7 +157,13 @@ pub trait Job: Sized + Send + 'static {
     fn load(id: &Self::Id) -> Result<Self, String>;
 
     /// Applies the changes in the schema that keep the id. Returns true if they may have changed [`Job::usage`].
-    fn refresh(&mut self, _attempts: &mut RunAttempts, _engine: &Engine) -> bool {
+    /// `uptime` is the monotonic time since the node started.
+    fn refresh(
+        &mut self,
+        _attempts: &mut RunAttempts,
+        _context: &JobContext,
+        _uptime: Duration,
+    ) -> bool {
         false
     }
 

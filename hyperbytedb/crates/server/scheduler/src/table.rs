@@ -4,11 +4,12 @@
 //! run.
 
 use std::collections::HashMap;
+use std::time::Duration;
 
 use storage::Engine;
 use tokio::task::AbortHandle;
 
-use crate::job::{Job, RunAttempts};
+use crate::job::{Job, JobContext, RunAttempts};
 use crate::order::DependencyOrder;
 use crate::turns::SlotUsage;
 
@@ -57,21 +58,30 @@ impl<J: Job> Default for JobTable<J> {
 }
 
 impl<J: Job> JobTable<J> {
-    /// Brings the jobs and their dependencies up to date. The schema is locked only to compare and copy, not to parse.
+    /// Adds and removes jobs as the schema says. The schema is locked only to compare and copy, not to parse.
     pub fn reload(&mut self, engine: &Engine) {
-        let ids = engine.with_schema(|schema| J::changed_ids(&self.ids, schema));
-        let mut has_changed = ids.is_some();
-        if let Some(ids) = ids {
+        if let Some(ids) = engine.with_schema(|schema| J::changed_ids(&self.ids, schema)) {
             self.replace(ids);
+            self.find_dependencies();
         }
+    }
+
+    /// Calls [`Job::refresh`] for each job.
+    pub fn refresh(&mut self, context: &JobContext, uptime: Duration) {
+        let mut has_changed = false;
         for entry in &mut self.entries {
-            has_changed |= entry.job.refresh(&mut entry.attempts, engine);
+            has_changed |= entry.job.refresh(&mut entry.attempts, context, uptime);
         }
+
         if has_changed {
-            let usages: Vec<_> = self.entries.iter().map(|entry| entry.job.usage()).collect();
-            self.order = DependencyOrder::new(&usages);
-            self.order.keeps_cycles = !J::RUNS_AFTER_WRITERS;
+            self.find_dependencies();
         }
+    }
+
+    fn find_dependencies(&mut self) {
+        let usages: Vec<_> = self.entries.iter().map(|entry| entry.job.usage()).collect();
+        self.order = DependencyOrder::new(&usages);
+        self.order.keeps_cycles = !J::RUNS_AFTER_WRITERS;
     }
 
     /// Rebuilds the table for a new list of ids, keeping the entries of those that remain.

@@ -48,6 +48,7 @@ pub struct Scheduler<J: Job> {
     next_poll: Instant,
     /// How overdue the oldest run was at the last planning; `None` unless this node was the leader then.
     lag_ns: Option<u64>,
+    started: Instant,
     started_ns: i64,
     first_round_ns: Option<i64>,
 }
@@ -56,6 +57,7 @@ impl<J: Job> Scheduler<J> {
     pub fn new(context: Arc<JobContext>, jobs: Arc<Mutex<JobTable<J>>>) -> Self {
         context.late_points.register(J::NAME);
         Self {
+            started: Instant::now(),
             started_ns: context.engine.now_ns(),
             first_round_ns: None,
             context,
@@ -142,6 +144,7 @@ impl<J: Job> Scheduler<J> {
         let context = &*self.context;
         let engine = &context.engine;
         jobs.reload(engine);
+        jobs.refresh(context, self.started.elapsed());
 
         let now_ns = engine.now_ns();
         // This is read before the arrivals are taken, so that they include every point written before it.

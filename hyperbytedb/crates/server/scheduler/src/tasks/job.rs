@@ -9,6 +9,7 @@
 //! therefore waits only for the runs of its writers that were due strictly earlier, which cannot deadlock. It does not
 //! wait for a writer that is backing off or keeps falling behind. Checks, senders and alerts have further `waits`.
 
+mod clock;
 mod next_run;
 
 use std::sync::Arc;
@@ -53,8 +54,9 @@ pub struct TaskJob {
     warnings: Vec<String>,
     /// `None` until it has been computed for the current revision.
     progress: Option<ScheduleProgress>,
-    /// What the clock showed in the previous planning round.
-    previous_round_ns: i64,
+    /// What the clock showed in the previous planning round. While an alert waits for the clock after a start, this is
+    /// the latest time that the clock is known to have shown.
+    shown_ns: i64,
     /// True if the clock was set back since the last run began.
     is_rewound: bool,
     /// The oldest run that a client has requested and that has not ended.
@@ -127,39 +129,6 @@ impl TaskJob {
         Some(self.due_ns(next_ns))
     }
 
-    /// Follows the stored progress, and continues from the present if the clock was set back. `recorded_ns` is what
-    /// the clock showed during the last stored run, which may have been on another node.
-    fn refresh_progress(&mut self, completed_ns: i64, recorded_ns: i64, now_ns: i64) {
-        let mut earlier_ns = std::mem::replace(&mut self.previous_round_ns, now_ns);
-        let times = self.times.as_ref();
-        let mut progress = match self.progress {
-            Some(progress) if progress.completed_ns == completed_ns => progress,
-            _ => {
-                earlier_ns = earlier_ns.max(recorded_ns);
-                self.latest_started_ns = self.latest_started_ns.max(completed_ns);
-                ScheduleProgress::resume(completed_ns, times, self.offset_ns, now_ns)
-            }
-        };
-
-        if let Some(times) = times
-            && was_clock_set_back(earlier_ns, now_ns)
-        {
-            progress.rewind(now_ns.saturating_sub(self.offset_ns), times);
-            self.is_rewound = true;
-        }
-        self.progress = Some(progress);
-    }
-
-    /// Goes on after a run of the schedule. The stored progress does not change if that run was made before under a
-    /// fast clock, or could not be stored.
-    fn pass(&mut self, scheduled_for_ns: i64, now_ns: i64) {
-        if !was_clock_set_back(self.due_ns(scheduled_for_ns), now_ns)
-            && let (Some(progress), Some(times)) = (&mut self.progress, &self.times)
-        {
-            progress.pass(scheduled_for_ns, times);
-        }
-    }
-
     /// Records whether the task is falling further behind its schedule with a run that starts now.
     fn track_lag(&mut self, scheduled_for_ns: i64, has_skipped: bool, now_ns: i64) {
         let due_ns = self.due_ns(scheduled_for_ns);
@@ -204,7 +173,13 @@ impl Job for TaskJob {
         })
     }
 
-    fn refresh(&mut self, attempts: &mut RunAttempts, engine: &Engine) -> bool {
+    fn refresh(
+        &mut self,
+        attempts: &mut RunAttempts,
+        context: &JobContext,
+        uptime: Duration,
+    ) -> bool {
+        let engine = &context.engine;
         let revision = self.revision.as_ref().map(|revision| revision.number);
         let now_ns = engine.now_ns();
         let stored = engine.with_schema(|schema| {
@@ -233,7 +208,9 @@ impl Job for TaskJob {
             // The change may have removed the cause of the failures, so a retry is due at once.
             attempts.record(RunVerdict::Advance);
         }
-        self.refresh_progress(completed_ns, recorded_ns, now_ns);
+        let clock_wait = waits::clock_wait(context.notifications.start_delay);
+        let awaits_clock = self.features.alerts && uptime < clock_wait;
+        self.refresh_progress(completed_ns, recorded_ns, now_ns, awaits_clock);
 
         self.is_failing = is_active && (has_failed || self.times.is_none());
         changed.is_some()

@@ -22,6 +22,14 @@ pub struct ScheduleProgress {
 }
 
 impl ScheduleProgress {
+    /// Continues after the stored run, whatever the clock shows.
+    pub fn after(completed_ns: i64, times: Option<&RunTimes>) -> Self {
+        Self {
+            completed_ns,
+            next_ns: times.and_then(|times| times.after(completed_ns)),
+        }
+    }
+
     /// Continues after the stored run. One in the future comes from a wrong clock, unless a negative offset explains it.
     pub fn resume(
         completed_ns: i64,

@@ -9,6 +9,8 @@ use crate::order::DependencyOrder;
 
 /// How long a sender waits for the results of other tasks to become final.
 const MAX_SOURCE_WAIT: Duration = Duration::from_secs(30);
+/// The wait for the clock as a multiple of `notifications.start_delay`, which makes three minutes by default.
+const CLOCK_WAIT_FACTOR: u32 = 12;
 
 pub fn nanoseconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
@@ -72,6 +74,11 @@ pub fn sender_ready_ns(sources_settled_ns: i64, now_ns: i64, max_delay: Duration
 /// set back leaves it, instead of lengthening it.
 pub fn start_wait(first_round_ns: i64, start_delay: Duration) -> Range<i64> {
     first_round_ns..first_round_ns.saturating_add(nanoseconds(start_delay))
+}
+
+/// How long after a start an alert waits for a clock that is behind to be corrected.
+pub fn clock_wait(start_delay: Duration) -> Duration {
+    start_delay.saturating_mul(CLOCK_WAIT_FACTOR)
 }
 
 /// How late a scheduled run is, compared with `notifications.max_delay`.

@@ -12,6 +12,13 @@ fn plain(schedule: &str) -> String {
     script("buckets()").replace(RARELY, schedule)
 }
 
+/// Waits until the task has gone back to a time that begins with this text.
+fn wait_for_earlier_run(site: &ClockedSite, task: &str, time: &str) {
+    wait::until("a run for an earlier time", TIMEOUT, || {
+        completed(site.api(), task).starts_with(time).then_some(())
+    });
+}
+
 #[test]
 fn alert_with_an_offset_continues_from_the_present_when_the_clock_is_set_back() {
     let site = ClockedSite::start_with(&[("notifications", "max_delay", "\"5s\"")]);
@@ -22,14 +29,48 @@ fn alert_with_an_offset_continues_from_the_present_when_the_clock_is_set_back() 
 
     // The last run is not in the future now, but its due time is.
     site.pass(170);
-    wait::until("a run for an earlier time", TIMEOUT, || {
-        completed(site.api(), &task)
-            .starts_with("01:5")
-            .then_some(())
-    });
+    wait_for_earlier_run(&site, &task, "01:5");
     site.write_at("m v=40", 100);
     site.inbox.wait_for(1);
     site.wait_for_more_runs(&task);
+    assert_eq!(site.words(), ["FIRING"]);
+}
+
+#[test]
+fn alert_replays_nothing_after_a_start_with_a_clock_that_is_briefly_behind() {
+    let site =
+        ClockedSite::start_with(&[("notifications", "start_delay", "\"1m\"")]).restart_at(58);
+    for (minute, value) in [(0, 20), (25, 40), (30, 20), (50, 40)] {
+        site.write_at(&format!("m v={value}"), minute);
+    }
+    let task = site.create("every: 5m", HOT);
+    site.pass(60);
+    site.wait_for_run(&task, "01:00");
+
+    // Other tasks go back at once, so this one shows that the node has seen the wrong time.
+    let witness = site.api().create(&plain("every: 1s"));
+    let site = site.restart_at(20);
+    wait_for_earlier_run(&site, &witness, "00:2");
+
+    site.pass(65);
+    site.wait_for_run(&task, "01:05");
+    assert_eq!(site.words(), ["FIRING"]);
+}
+
+#[test]
+fn alert_continues_from_the_present_if_the_clock_stays_behind_after_a_start() {
+    let site =
+        ClockedSite::start_with(&[("notifications", "start_delay", "\"200ms\"")]).restart_at(60);
+    site.write_at("m v=20", 0);
+    let task = site.create("every: 1s, offset: 10m", HOT);
+    site.pass(70);
+    site.wait_for_more_runs(&task);
+
+    // The state of the alert is not in the future now, so only the remembered step back lets the runs replace it.
+    let site = site.restart_at(65);
+    site.write_at("m v=40", 54);
+    wait_for_earlier_run(&site, &task, "00:5");
+    site.inbox.wait_for(1);
     assert_eq!(site.words(), ["FIRING"]);
 }
 
@@ -68,11 +109,7 @@ fn snapshots_of_a_fast_clock_neither_mute_nor_repeat_a_message_when_their_time_c
     let site = site.restart_at(15);
     site.api().run(&task, &json!({}));
     site.pass(20);
-    wait::until("the repeated run", TIMEOUT, || {
-        completed(site.api(), &task)
-            .starts_with("00:20")
-            .then_some(())
-    });
+    wait_for_earlier_run(&site, &task, "00:20");
     assert_eq!(site.words(), ["FIRING", "OK"]);
 
     // The fast clock has left a firing series at the time of the latest snapshot, and at later ones.
