@@ -4,6 +4,7 @@ import type { Columns, Source } from '../explorer/lookup'
 import { isNumeric } from '../explorer/selection'
 import type { Field } from '../server/schema'
 import { type Filter, filterProblem, filterText } from './filters'
+import { isProbe, RESULT_FIELD } from './probes'
 import { RECEIVERS, type Receiver } from './receivers'
 import { suggestedTags } from './state-tags'
 
@@ -85,13 +86,19 @@ function withField(definition: Definition, field: Field): Definition {
   }
 }
 
+/** The field that a new alert begins with. Home Assistant also stores the digits of a sensor's name as a number. */
+function presetField(measurement: string, fields: Field[]): Field | undefined {
+  const preferred = isProbe(measurement) ? RESULT_FIELD : 'value'
+  return fields.find(({ name }) => name === preferred) ?? fields.find(isNumeric) ?? fields[0]
+}
+
 /**
  * Fits a definition to the fields of its measurement, because neither a link nor a script tells the type of a field. Only
  * a new alert gives up a field that does not exist.
  */
 export function fitToFields(definition: Definition, fields: Field[], isNew: boolean): Definition {
-  const first = isNew || !definition.field ? (fields.find(isNumeric) ?? fields[0]) : undefined
-  const field = fields.find(({ name }) => name === definition.field) ?? first
+  const preset = isNew || !definition.field ? presetField(definition.measurement, fields) : undefined
+  const field = fields.find(({ name }) => name === definition.field) ?? preset
   return field ? withField(definition, field) : definition
 }
 

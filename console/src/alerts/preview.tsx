@@ -17,7 +17,9 @@ function Matches({ definition, subjects }: { definition: Definition; subjects: L
   if (!subjects.length) {
     return (
       <p class="verdict doubtful">
-        No series matches with a point in the last {definition.forget}. The alert cannot fire until one does.
+        No series matches with a point in the last {definition.forget}. The alert begins to watch a series with its next
+        point. If your sensor writes only when its value changes, choose a longer “Forget after” under “Timing”, such as
+        365d.
       </p>
     )
   }
@@ -51,7 +53,8 @@ function LatePointsHint({ definition, latest }: { definition: Definition; latest
   return (
     <p class="note">
       The newest point is {duration(age)} old. If points always arrive that late, the alert {risk}. In that case, set
-      “Offset” under “Timing” to their delay. Every message then comes that much later.
+      “Offset” under “Timing” to their delay. Every message then comes that much later. If the sensor instead writes
+      only when its value changes, keep the offset, and make “Forget after” longer than its longest pause.
     </p>
   )
 }

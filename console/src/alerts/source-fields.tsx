@@ -7,6 +7,7 @@ import { Problem } from '../parts/problem'
 import { useAccess } from '../server/access'
 import type { Definition, FieldsProps } from './definition'
 import { IgnoredTags, StateFilterWarning } from './ignored-tags'
+import { probeAdvice, RESULT_FIELD } from './probes'
 import { TagFilter } from './tag-filter'
 
 const sourceKey = ({ measurement, policy }: Source): string => JSON.stringify([measurement, policy])
@@ -51,6 +52,12 @@ function MeasurementSelect({ definition, onChange }: FieldsProps): JSX.Element {
   )
 }
 
+function ProbeAdvice({ definition }: { definition: Definition }): JSX.Element | null {
+  const advice = probeAdvice(definition.measurement)
+  if (!advice) return null
+  return <p class={definition.field === RESULT_FIELD ? 'note' : 'verdict doubtful'}>{advice}</p>
+}
+
 export function useColumns(source: Source): Loaded<Columns | undefined> {
   return useLoaded(JSON.stringify([source.database, sourceKey(source)]), async (signal) =>
     source.measurement ? loadColumns(source, signal) : undefined,
@@ -87,6 +94,7 @@ export function SourceFields({
         />
       </div>
       <Problem error={columns.error} />
+      <ProbeAdvice definition={definition} />
       {[...tags].map((tag) => (
         <TagFilter key={database + sourceKey(definition) + tag} tag={tag} {...props} />
       ))}

@@ -9,6 +9,9 @@ import { isOverdue, runError, warningStatus, wasChangedSinceRun } from './task-s
 /** A run that was requested with a change normally ends within this time. */
 const FIRST_RUN_MS = 15_000
 
+const NO_SERIES =
+  'No series matches with a recent point. If the sensor writes only when its value changes, choose a longer “Forget after”.'
+
 export const awaitsRun = ({ task }: Alert, now: number): boolean =>
   (!task.lastRunAt || wasChangedSinceRun(task)) && Math.abs(now - Date.parse(task.updatedAt ?? '')) < FIRST_RUN_MS
 
@@ -35,8 +38,7 @@ function checkingTrouble({ task, snapshot, stateError }: Alert, now: number): St
 function tellingTrouble({ task, snapshot }: Alert): Status | undefined {
   if (snapshot?.undelivered) return { text: 'not delivered', tone: 'bad', details: [task.lastUndeliveredError] }
   if (task.lastRunWarning) return warningStatus(task.lastRunWarning)
-  if (snapshot?.series === 0)
-    return { text: 'no series', tone: 'doubtful', details: ['No series matches, so it cannot fire.'] }
+  if (snapshot?.series === 0) return { text: 'no series', tone: 'doubtful', details: [NO_SERIES] }
   return undefined
 }
 

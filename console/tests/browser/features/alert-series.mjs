@@ -243,3 +243,32 @@ export const alert_that_is_stored_ignores_state_tags_only_once_its_owner_agrees 
     await save(page, 'Save')
     match((await alertTasks(node))[0].flux, /ignoreTags: \["result", "status_code"\]/)
   })
+
+export const alert_form_says_which_field_of_a_probe_shows_an_outage = (browser, node) =>
+  withAlerts(browser, node, async (page) => {
+    await write(node, [
+      `http_response,server=shop http_response_code=200i,result_code=0i ${minutesAgo(1)}`,
+      `net_response,server=mail response_time=0.1,result_code=0i ${minutesAgo(1)}`,
+    ])
+    await go(page, 'alerts', { ...NEW_ALERT, measurement: 'http_response' })
+    await eventually(() => select(page, 'Field').inputValue(), 'result_code')
+    await select(page, 'Field').selectOption('http_response_code')
+    const advice = form(page).getByText('A probe that times out')
+    match(await advice.innerText(), /502 .* “response_status_code”/)
+    await assertAccessible(page, 'alert-probe', { auditsPhone: true })
+
+    await select(page, 'Measurement').selectOption({ label: 'net_response' })
+    await eventually(() => select(page, 'Field').inputValue(), 'result_code')
+    doesNotMatch(await advice.innerText(), /502/)
+  })
+
+export const alert_form_finds_a_sensor_that_writes_only_changes_with_the_forget_that_it_advises = (browser, node) =>
+  withAlerts(browser, node, async (page) => {
+    await write(node, [`leak,entity=sink value=0 ${minutesAgo(8 * 24 * 60)}`])
+    await go(page, 'alerts', { ...NEW_ALERT, measurement: 'leak' })
+    const advice = await preview(page).getByText('a longer “Forget after”').innerText()
+
+    await form(page).getByText('Timing', { exact: true }).click()
+    await input(page, 'Forget after').fill(/such as (\w+)/.exec(advice)[1])
+    await preview(page).getByText('1 series matches.').waitFor()
+  })
