@@ -82,7 +82,8 @@ test("the scripts of the previous version's form open in the form, which writes 
 
 test("the manual's three alerts open in the form", () => {
   const blocks = readFileSync('../docs/alerts.md', 'utf8').matchAll(/cat >\w+\.flux <<'END'\n(.*?)END/gs)
-  const definitions = [...blocks].map(([, script = '']) => readDefinition(script))
+  const alerts = [...blocks].map(([, script = '']) => script).filter((script) => !script.includes('alert.test('))
+  const definitions = alerts.map(readDefinition)
   deepEqual(
     definitions.map((definition) => definition && summaryOf(definition)),
     [
@@ -142,6 +143,18 @@ test('a field of another type gets a comparison that fits it', () => {
   equal(fitToFields(HOT, [{ name: 'open', type: 'boolean' }], false), HOT)
 })
 
+test('a new alert begins with the result of a probe, or else with the field “value”', () => {
+  const preset = (measurement: string, names: string[], field = ''): string => {
+    const fields = names.map((name) => ({ name, type: 'float' }))
+    return fitToFields(newDefinition({ ...WATCHED, measurement, field }), fields, true).field
+  }
+  equal(preset('%', ['friendly_name', 'value']), 'value')
+  equal(preset('http_response', ['content_length', 'result_code']), 'result_code')
+  equal(preset('net_response', ['response_time', 'result_code']), 'result_code')
+  equal(preset('procstat_lookup', ['pid_count', 'result_code']), 'pid_count')
+  equal(preset('http_response', ['response_time', 'result_code'], 'response_time'), 'response_time')
+})
+
 test('an origin is missing if the list lacks it, or is empty for a stored secret', () => {
   const allowed = ['https://ntfy.sh']
   equal(missingOrigin({ ...SLACK, newUrl: 'HTTPS://NTFY.sh:443/topic' }, allowed), undefined)
@@ -174,6 +187,13 @@ test('a new alert ignores the whole row of state tags if its measurement has one
     fitToColumns(newDefinition({ ...WATCHED, measurement }), { fields: [], tags }, true).ignoredTags
   deepEqual(preset('http_response', ['result', 'server']), ['result', 'status_code'])
   deepEqual(preset('disk', ['host']), [])
+  deepEqual(preset('internal_agent', ['go_version']), ['go_version', 'version'])
+  deepEqual(preset('internal_write', ['version']), ['version'])
+  deepEqual(preset('smart_device', ['power']), ['enabled', 'fail', 'power'])
+  deepEqual(preset('smart_attribute', ['power']), ['enabled', 'fail', 'power'])
+  deepEqual(preset('ntpq', ['state_prefix']), ['refid', 'state_prefix', 'stratum'])
+  deepEqual(preset('ipmi_sensor', ['unit']), ['status_code', 'status_desc', 'unit'])
+  deepEqual(preset('mongodb', ['node_type']), ['node_type'])
   deepEqual(preset('air', ['result', 'a.b']), [])
   deepEqual(preset('redis_keyspace', ['replication_role']), ['replication_role', 'state'])
   deepEqual(preset('redis_sentinel_masters', ['state']), [])

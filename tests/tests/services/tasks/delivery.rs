@@ -94,11 +94,15 @@ fn cluster_allowing(inbox: &Inbox) -> Cluster {
     cluster
 }
 
-/// Stores a URL as the secret `webhook`, on a node without authentication.
+/// Stores a URL as the secret `webhook`.
 fn store_webhook(api: Api<'_>, url: &str) {
+    store_secret(api, "webhook", url);
+}
+
+fn store_secret(api: Api<'_>, name: &str, value: &str) {
     let organization = text(&api.get("/api/v2/orgs")["orgs"][0]["id"]);
     let secrets = format!("/api/v2/orgs/{organization}/secrets");
-    api.expect(204, "PATCH", &secrets, &json!({"webhook": url}));
+    api.expect(204, "PATCH", &secrets, &json!({name: value}));
 }
 
 fn log(run: &Value) -> Vec<String> {

@@ -47,7 +47,7 @@ pub use program::{MissingFeature, TaskFeatures, may_write, missing};
 pub use storage::{
     Access, Aggregate, AggregateFunction, Bucket, BucketRef, Budget, Comparison, Contest, FIELD,
     FieldValue, FixedWindow, MEASUREMENT, MemoryLimit, PivotedRow, Points, Post, Predicate, Read,
-    RunningTask, Series, SeriesStream, Snapshot, Storage, Tags, TextTest,
+    RequestTally, RunningTask, Series, SeriesStream, Snapshot, Storage, Tags, TextTest,
 };
 
 /// Runs `work` with at least 256 KiB of stack, switching to a new segment if less is left. Recursion over a script's

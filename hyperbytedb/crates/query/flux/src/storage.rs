@@ -239,6 +239,27 @@ pub struct RunningTask {
     pub notice: Option<String>,
 }
 
+/// Numbers of a script's requests. Each includes the next.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct RequestTally {
+    pub attempted: u64,
+    /// Those that have left the node.
+    pub sent: u64,
+    /// Those that were answered with a 2xx status.
+    pub delivered: u64,
+}
+
+impl RequestTally {
+    /// The requests that were made after an earlier tally of the same run.
+    pub(crate) fn since(self, earlier: Self) -> Self {
+        Self {
+            attempted: self.attempted - earlier.attempted,
+            sent: self.sent - earlier.sent,
+            delivered: self.delivered - earlier.delivered,
+        }
+    }
+}
+
 /// The node, as one client sees it.
 ///
 /// Every method fails if the bucket is missing or the client lacks the right. Several streams may be open at once.
@@ -307,9 +328,9 @@ pub trait Storage {
         Ok(None)
     }
 
-    /// The number of the script's requests that have left the node.
-    fn sent_requests(&self) -> u64 {
-        0
+    /// What has become of the script's requests so far.
+    fn requests(&self) -> RequestTally {
+        RequestTally::default()
     }
 
     /// Takes the outcome of the task's alert. A later call replaces it.

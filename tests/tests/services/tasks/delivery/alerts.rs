@@ -4,7 +4,9 @@ mod clocked;
 mod conditions;
 mod failures;
 mod notices;
+mod own_send;
 mod receivers;
+mod recipes;
 mod schedule;
 mod state;
 mod subjects;
@@ -59,9 +61,14 @@ fn at_minute(minute: i64) -> Value {
     json!({"scheduledFor": format!("2026-01-{day:02}T{hour:02}:{:02}:00Z", minute % 60)})
 }
 
+/// The id in the path of a task.
+fn id_of(task: &str) -> &str {
+    task.rsplit('/').next().unwrap()
+}
+
 /// The counts of a task's newest snapshot: series, firing and undelivered.
 fn counts(client: &Client, task: &str) -> Value {
-    let id = task.rsplit('/').next().unwrap();
+    let id = id_of(task);
     let query =
         format!("SELECT last(\"series\"), firing, undelivered FROM alert_run WHERE task = '{id}'");
     let row = client.rows("alerts", &query).pop();

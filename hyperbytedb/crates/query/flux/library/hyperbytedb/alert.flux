@@ -12,7 +12,7 @@ import "system"
 
 _shorten = (v, n) => if strings.strlen(v) > n then strings.substring(v: v, start: 0, end: n) + "…" else v
 
-// Receivers. Each takes a stream of messages, which have `alert`, `began`, `ended` and `text`, and adds `_sent`.
+// Receivers. Each takes a stream of messages, which have `id`, `alert`, `began`, `ended`, `firing` and `text`, and adds `_sent`.
 
 _nobody = (tables=<-) => tables |> set(key: "_sent", value: "true")
 
@@ -86,11 +86,11 @@ _fitForNtfy = (text) => {
 ntfy = (secret) =>
     _receiver(secret: secret, contentType: "text/plain; charset=utf-8", body: (message) => bytes(v: _fitForNtfy(text: message.text)))
 
-// A receiver that posts the result of `body` as JSON, with the `headers`. The `message` has `alert`, `began`, `ended` and `text`. The secret contains the URL.
+// A receiver that posts the result of `body` as JSON, with the `headers`. The `message` has `id`, `alert`, `began`, `ended`, `firing` and `text`. The secret contains the URL.
 webhook = (secret, headers={}, body=(message) => message) => _jsonReceiver(secret, body, headers)
 
 // A message in which no series begins or ends.
-_plainMessage = (name, text) => array.from(rows: [{alert: name, began: 0, ended: 0, text: text}])
+_plainMessage = (name, text) => array.from(rows: [{id: _taskId(), alert: name, began: 0, ended: 0, firing: 0, text: text}])
 
 // Sends a test message to a receiver.
 test = (send) => _plainMessage(name: "Test", text: "A test from HyperbyteDB") |> send()

@@ -40,6 +40,8 @@ impl Condition {
 pub(crate) struct Message {
     pub began: usize,
     pub ended: usize,
+    /// All series that fire, including those of earlier messages.
+    pub firing: usize,
     pub text: String,
 }
 
@@ -60,9 +62,16 @@ pub(super) fn compose<'a>(
 
     let began = due.partition_point(|(_, series)| series.phase == Phase::Firing);
     let ended = due.len() - began;
+    let firing = series
+        .values()
+        .filter(|series| series.phase == Phase::Firing)
+        .count();
+
     let name = shorten(&settings.name, MAX_NAME_CHARS);
     let condition = settings.condition.text();
-    let mut text = format!("{name}: {began} began, {ended} ended ({condition})");
+    let mut text = one_line(&format!(
+        "{name}: {began} began, {ended} ended ({condition})"
+    ));
 
     let remembered = series.keys().map(|subject| &**subject);
     let labels = SubjectLabels::new(observed.chain(remembered).collect());
@@ -79,7 +88,12 @@ pub(super) fn compose<'a>(
     if unlisted > 0 {
         text += &format!("\nand {unlisted} more");
     }
-    Some(Message { began, ended, text })
+    Some(Message {
+        began,
+        ended,
+        firing,
+        text,
+    })
 }
 
 /// A receiver may count an emoji as two characters.
@@ -87,22 +101,31 @@ fn length(text: &str) -> usize {
     text.encode_utf16().count()
 }
 
+/// The line for a series, with the line feed before it.
 fn line(subject: &str, series: &SeriesState) -> String {
     format!(
-        "\n{} {subject}: {} (fired at {})",
+        "\n{} {}: {} (fired at {})",
         series.phase.name().to_uppercase(),
-        shorten(&series.value, MAX_VALUE_CHARS),
+        one_line(subject),
+        one_line(&shorten(&series.value, MAX_VALUE_CHARS)),
         format_time(series.since_ns)
     )
 }
 
-/// The text of a message about the alert itself.
+/// The text of a message about the alert itself. The first line of `notice` ends the heading, and the rest is the cause.
 pub(crate) fn notice_text(name: &str, notice: &str) -> String {
-    format!(
-        "{}: {}",
-        shorten(name, MAX_NAME_CHARS),
-        shorten(notice, MAX_NOTICE_CHARS)
-    )
+    let name = one_line(&shorten(name, MAX_NAME_CHARS));
+    let lines: Vec<String> = shorten(notice, MAX_NOTICE_CHARS)
+        .splitn(2, '\n')
+        .map(one_line)
+        .collect();
+    format!("{name}: {}", lines.join("\n"))
+}
+
+/// Replaces whatever a receiver may show as a line break, because the next line could pass for a series that is `OK`.
+fn one_line(text: &str) -> String {
+    let may_break = |c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}');
+    text.replace(may_break, " ")
 }
 
 pub(super) fn shorten(text: &str, max_chars: usize) -> String {

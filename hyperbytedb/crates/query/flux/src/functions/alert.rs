@@ -33,6 +33,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// The `name` of the running task, and the text of the `notice` that it must send instead of checking, or "".
     /// While the script is compiled, `isRunning` is false.
     "hyperbytedb/alert._task"() => task(call);
+    /// The id of the running task, or "" while the script is compiled. Unlike `_task`, it does not make the task an alert.
+    "hyperbytedb/alert._taskId"() => call.new_string(running_task(call)?.unwrap_or_default().id);
     /// Ends the evaluation of the script, so that nothing else of it runs.
     "hyperbytedb/alert._endNotice"() => Err(Error::node(NoticeEnded));
     /// Computes the new state from the last points of some reads, and returns the message, if there is one. With
@@ -88,6 +90,13 @@ impl fmt::Display for NoticeEnded {
 
 impl std::error::Error for NoticeEnded {}
 
+/// Returns `None` while the script is compiled.
+fn running_task(call: &Call<'_>) -> Result<Option<RunningTask>> {
+    let settings = call.machine.settings();
+    let run = call.machine.run(&settings);
+    run.map(|run| run.storage.task()).transpose()
+}
+
 fn task(call: &Call<'_>) -> Result<Value> {
     if call.machine.has_alert.replace(true) {
         // This is no effect of a placeholder, so the compilation must report it.
@@ -98,18 +107,15 @@ fn task(call: &Call<'_>) -> Result<Value> {
     }
     call.machine.unmute();
 
-    let settings = call.machine.settings();
-    let run = call.machine.run(&settings);
-    let RunningTask { name, notice, .. } = match run {
-        Some(run) => run.storage.task()?,
-        None => RunningTask::default(),
-    };
+    let task = running_task(call)?;
+    let is_running = task.is_some();
+    let RunningTask { name, notice, .. } = task.unwrap_or_default();
     let notice = notice.map_or_else(String::new, |notice| notice_text(&name, &notice));
 
     Ok(Value::Record(Record::from_pairs([
         ("name", call.new_string(name)?),
         ("notice", call.new_string(notice)?),
-        ("isRunning", Value::Bool(run.is_some())),
+        ("isRunning", Value::Bool(is_running)),
     ])))
 }
 

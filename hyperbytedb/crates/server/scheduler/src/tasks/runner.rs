@@ -26,8 +26,9 @@ use super::waits::Lateness;
 use crate::job::JobContext;
 use crate::late_points::Arrivals;
 
-const NO_SERIES: &str = "no series matches, so the alert cannot fire; check its measurement, its field and its \
-    conditions on tags";
+const NO_SERIES: &str = "no series matches with a recent point; check the alert's measurement, its field and its \
+    conditions on tags. If the sensor writes only when its value changes, give the alert a longer forget (\"Forget after\" \
+    in the console), such as 365d";
 
 /// The task that a run belongs to.
 pub struct TaskToRun {

@@ -8,7 +8,8 @@ use super::super::super::ADMIN;
 use super::super::{TIMEOUT, allowing, retry_now};
 use super::clocked::{ClockedSite, scheduled};
 use super::{
-    Api, HOT, Inbox, NO_ANSWER, NO_MESSAGES, TO_WEBHOOK, call, script, sending, store_webhook,
+    Api, HOT, Inbox, NO_ANSWER, NO_MESSAGES, TO_WEBHOOK, call, id_of, script, sending,
+    store_webhook,
 };
 
 const IN_TROUBLE: &str = "Too hot: the alert is in trouble";
@@ -40,7 +41,7 @@ fn alert_says_once_that_it_fails_even_across_a_restart_and_once_that_it_works_ag
     let text = format!("{IN_TROUBLE}\n{reason}");
     assert_eq!(
         serde_json::from_str::<Value>(&site.inbox.bodies()[0]).unwrap(),
-        json!({"alert": "Too hot", "began": 0, "ended": 0, "text": text})
+        json!({"id": id_of(&task), "alert": "Too hot", "began": 0, "ended": 0, "firing": 0, "text": text})
     );
 
     let site = site.restart_at(12);
@@ -78,6 +79,42 @@ fn alerts_without_series_take_turns_at_five_notices_an_hour_unless_they_forget_w
         notice.starts_with(&format!("{IN_TROUBLE}\nno series matches")),
         "{notice}"
     );
+}
+
+#[test]
+fn alert_on_a_sensor_that_writes_only_changes_works_again_with_the_forget_of_its_notice() {
+    const DAY: u64 = 24 * 60;
+    let site = ClockedSite::start();
+    site.write_at("m v=20", 0);
+    let site = site.restart_at(8 * DAY + 1);
+    let task = site.create("every: 1h", HOT);
+
+    site.pass(8 * DAY + 60);
+    site.inbox.wait_for(1);
+    let notice = site.texts().remove(0);
+    assert!(notice.contains("a longer forget"), "{notice}");
+
+    let forget = notice.rsplit(' ').next().unwrap();
+    let script = sending("when", &format!("{HOT}, forget: {forget}"));
+    let edit = json!({"flux": scheduled(&script, "every: 1h")});
+    site.wait_for_run(&task, "01:00");
+    site.api().expect(200, "PATCH", &task, &edit);
+    site.pass(8 * DAY + 120);
+    site.wait_for_run(&task, "02:00");
+    assert_eq!(site.texts(), [&notice, "Too hot: the alert works again"]);
+}
+
+#[test]
+fn line_breaks_in_the_cause_of_a_failure_add_no_line_to_the_notice() {
+    let site = ClockedSite::start();
+    site.write_at("m v=\"disk failed\nOK fans\"", 0);
+    let task = site.create("every: 1h", "fn: (r) => die(msg: r._value)");
+
+    site.pass(60);
+    site.wait_for_run(&task, "01:00");
+    let notice = site.texts().remove(0);
+    assert!(notice.ends_with("disk failed OK fans"), "{notice}");
+    assert_eq!(notice.lines().count(), 2, "{notice}");
 }
 
 #[test]

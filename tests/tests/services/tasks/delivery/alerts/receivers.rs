@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::super::{Received, TASKS};
-use super::{HOT, Site, at_minute, call, point, script, text};
+use super::super::{Received, TASKS, store_secret};
+use super::{HOT, Site, at_minute, call, id_of, point, script, sending, text};
 
 const HEADING: &str = "Too hot: 1 began, 0 ended (r._value > 30.0)";
 /// The line for [`ODD_SERIES`].
@@ -81,10 +81,6 @@ fn each_receiver_gets_its_makers_format_in_which_names_stay_text() {
             r#"telegram(secret: "webhook", chat: "-100")"#,
             json!({"chat_id": "-100", "text": message}),
         ),
-        (
-            r#"webhook(secret: "webhook")"#,
-            json!({"alert": "Too hot", "began": 1, "ended": 0, "text": message}),
-        ),
     ] {
         assert_eq!(
             json_body(&alert_request(&site, receiver)),
@@ -96,6 +92,38 @@ fn each_receiver_gets_its_makers_format_in_which_names_stay_text() {
         alert_request(&site, r#"ntfy(secret: "webhook")"#).body,
         message
     );
+}
+
+#[test]
+fn webhook_gets_the_id_of_the_task_and_the_number_of_all_series_that_fire() {
+    let site = Site::start();
+    site.write(ODD_SERIES, "35 35 20");
+    site.write("m,room=cellar", "20 35 35");
+    let task = site.when(&format!("{HOT}, calm: 0s"));
+    site.run(&task, 0..3);
+
+    let bodies: Vec<Value> = site.inbox.requests().iter().map(json_body).collect();
+    let message = format!("{HEADING}\n{LINE}");
+    assert_eq!(
+        bodies[0],
+        json!({"id": id_of(&task), "alert": "Too hot", "began": 1, "ended": 0, "firing": 1, "text": message})
+    );
+    let firing: Vec<&Value> = bodies.iter().map(|body| &body["firing"]).collect();
+    assert_eq!(json!(firing), json!([1, 2, 1]));
+}
+
+#[test]
+fn line_breaks_in_a_value_a_tag_or_the_name_add_no_line_to_a_message() {
+    let site = Site::start();
+    let line = point("m,a=1\u{2028}OK", "\"a\nOK b\rOK c\u{85}OK d\"", 0);
+    site.node.client().write("d", &line);
+    let script = sending("when", r#"fn: (r) => r._value != "fine""#);
+    let task = site.api().create(&script.replace("Too hot", r"Log\nOK"));
+    site.run(&task, [0]);
+
+    let heading = r#"Log OK: 1 began, 0 ended (r._value != "fine")"#;
+    let line = "FIRING m v a=1 OK: a OK b OK c OK d (fired at 2026-01-01T00:00:00Z)";
+    assert_eq!(site.texts(), [format!("{heading}\n{line}")]);
 }
 
 #[test]
@@ -135,10 +163,7 @@ fn test_of_a_receiver_sends_one_message_that_says_so() {
 
 /// An alert whose webhook has these further arguments, which may use `key`, the value of a secret.
 fn webhook_script(site: &Site, key: &str, arguments: &str) -> String {
-    let organization = text(&site.api().get("/api/v2/orgs")["orgs"][0]["id"]);
-    let secrets = format!("/api/v2/orgs/{organization}/secrets");
-    site.api()
-        .expect(204, "PATCH", &secrets, &json!({"key": key}));
+    store_secret(site.api(), "key", key);
 
     let send = format!(r#"{HOT}, send: alert.webhook(secret: "webhook", {arguments})"#);
     let body = format!("key = secrets.get(key: \"key\")\n{}", call("when", &send));

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::super::{TASKS, TIMEOUT, cluster_allowing, sandbox, wait_for_end};
 use super::{
-    Api, HOT, Inbox, NO_MESSAGES, START_S, Site, TO_WEBHOOK, at_minute, call, counts,
-    create_buckets, point, script, sending, store_webhook, text, words,
+    Api, HOT, Inbox, NO_MESSAGES, START_S, Site, at_minute, call, counts, create_buckets, point,
+    script, sending, store_webhook, text, words,
 };
 
 #[test]
@@ -180,31 +180,6 @@ fn alert_that_gets_another_bucket_for_its_state_tells_nothing_of_its_earlier_ser
             .rows("mine", "SELECT * FROM alert")
             .is_empty()
     );
-}
-
-#[test]
-fn ends_that_send_filters_out_do_not_return_with_a_later_message() {
-    let site = Site::start();
-    site.write("m,room=attic", "35 20 20");
-    site.write("m,room=cellar", "20 20 35");
-    let receiver = TO_WEBHOOK.trim_start_matches("send: ");
-    let send = format!("(tables=<-) => tables |> filter(fn: (r) => r.began > 0) |> {receiver}()");
-    let arguments = format!("{HOT}, calm: 0s, send: {send}");
-    let task = site.api().create(&script(&call("when", &arguments)));
-
-    assert_eq!(site.run(&task, 0..3), ["0 FIRING", "2 FIRING"]);
-}
-
-#[test]
-fn send_that_returns_no_verdict_gets_each_change_once() {
-    let site = Site::start();
-    site.write("m,room=attic", "35 35 20 20 20");
-    let receiver = TO_WEBHOOK.trim_start_matches("send: ");
-    let send = format!(r#"(tables=<-) => tables |> {receiver}() |> drop(columns: ["_sent"])"#);
-    let arguments = format!("{HOT}, calm: 0s, send: {send}");
-    let task = site.api().create(&script(&call("when", &arguments)));
-
-    assert_eq!(site.run(&task, 0..5), ["0 FIRING", "2 OK"]);
 }
 
 #[test]

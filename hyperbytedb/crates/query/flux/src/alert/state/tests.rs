@@ -183,6 +183,9 @@ impl World {
     }
 
     fn receive(&mut self, message: &Message) {
+        let firing = self.series.iter().filter(|series| series.is_firing).count();
+        assert!(message.firing == firing || self.has_lost_state);
+
         let is_accepted = self.answer == Delivery::Accepted;
         self.failed_attempt = (!is_accepted).then_some((self.answer, self.now_ns));
         let is_passed_on = self.answer == Delivery::Unconfirmed && self.rng.below(2) == 0;

@@ -7,11 +7,11 @@ use crate::alert::AlertOutcome;
 use crate::alert::snapshot::{RUN_MEASUREMENT, SnapshotStore, TASK_TAG, run_fields};
 use crate::alert::state::Delivery;
 use crate::error::Result;
-use crate::storage::{BucketRef, MEASUREMENT};
+use crate::storage::{BucketRef, MEASUREMENT, RequestTally};
 use crate::stream::{Bounds, Input, KeyShape, Operation, RunContext, Tables};
 use crate::table::{Column, TIME, Table};
 use crate::value::Value;
-use crate::vector::Vector;
+use crate::vector::{Cell, Vector};
 
 /// Its first input is the result of `send`. The second is the step, which must run even if `send` ignores it.
 pub(crate) struct Commit {
@@ -22,11 +22,11 @@ pub(crate) struct Commit {
     output: OnceLock<Table>,
 }
 
-/// The rows that `send` has returned. A row without `_sent` counts as accepted, because a script's own `send` need not
-/// set it, and would otherwise repeat each message for ever.
+/// The rows that `send` has returned. A script's own `send` may set `_sent` to a text or a boolean, or not at all.
 #[derive(Default)]
 struct Receipts {
     accepted: usize,
+    refused: usize,
     rows: usize,
 }
 
@@ -35,25 +35,37 @@ impl Receipts {
         let mut receipts = Self::default();
         for table in tables {
             let table = table?;
-            let sent = table.find("_sent");
             receipts.rows += table.rows;
-            receipts.accepted += (0..table.rows)
-                .map(|row| sent.and_then(|sent| sent.values.string(row)))
-                .filter(|sent| sent.is_none_or(|sent| sent == "true"))
-                .count();
+            let Some(sent) = table.find("_sent") else {
+                continue;
+            };
+
+            for row in 0..table.rows {
+                match sent.values.cell(row) {
+                    Cell::String("true") | Cell::Bool(true) => receipts.accepted += 1,
+                    Cell::String(_) | Cell::Bool(false) => receipts.refused += 1,
+                    _ => {}
+                }
+            }
         }
         Ok(receipts)
     }
 
-    fn delivery(&self, has_request_left: bool) -> Delivery {
-        if self.rows == 0 {
-            Delivery::Withheld
-        } else if self.accepted == self.rows {
-            Delivery::Accepted
-        } else if has_request_left {
+    /// Where `_sent` says nothing, the `requests` of `send` decide. A `send` that makes none, or has one receiver that
+    /// works, must not repeat each message for ever.
+    fn delivery(&self, requests: RequestTally) -> Delivery {
+        let is_confirmed = self.rows > 0 && self.accepted == self.rows;
+        let have_all_failed = requests.attempted > 0 && requests.delivered == 0;
+        let has_failed = self.refused > 0 || (have_all_failed && !is_confirmed);
+
+        if has_failed && requests.sent > 0 {
             Delivery::Unconfirmed
-        } else {
+        } else if has_failed {
             Delivery::NotSent
+        } else if self.rows == 0 {
+            Delivery::Withheld
+        } else {
+            Delivery::Accepted
         }
     }
 }
@@ -92,8 +104,8 @@ impl Commit {
         let transition = &decision.transition;
         let mut state = transition.state.clone();
         if transition.message.is_some() {
-            let has_request_left = run.storage.sent_requests() > decision.earlier_requests;
-            state.settle(receipts.delivery(has_request_left));
+            let requests = run.storage.requests().since(decision.earlier_requests);
+            state.settle(receipts.delivery(requests));
         }
 
         // The message has left, so the node must remember that even if the write fails.

@@ -12,7 +12,7 @@ use crate::error::Result;
 use crate::functions::convert::system_time_ns;
 use crate::machine::RowFunction;
 use crate::memory::Reservation;
-use crate::storage::{Access, BucketRef, RunningTask};
+use crate::storage::{Access, BucketRef, RequestTally, RunningTask};
 use crate::stream::{Bounds, Input, KeyShape, Operation, RunContext, Tables};
 use crate::table::{Column, TIME, Table, VALUE};
 use crate::text;
@@ -45,8 +45,8 @@ pub(super) struct Decision {
     pub transition: Transition,
     pub lacks_series: bool,
     pub warning: Option<String>,
-    /// The requests that had left the node before the message.
-    pub earlier_requests: u64,
+    /// The requests that the script had made before the message.
+    pub earlier_requests: RequestTally,
     _memory: Reservation,
 }
 
@@ -99,7 +99,7 @@ impl Step {
             transition: state::step(&previous, &observations, &settings),
             lacks_series: self.expects_series && observations.is_empty(),
             warning,
-            earlier_requests: run.storage.sent_requests(),
+            earlier_requests: run.storage.requests(),
             _memory: memory,
         }))
     }
@@ -180,9 +180,11 @@ impl Decision {
     fn message_table(&self) -> Option<Table> {
         let message = self.transition.message.as_ref()?;
         let members = [
+            ("id", Value::from(self.task.id.as_str())),
             ("alert", Value::from(self.task.name.as_str())),
             ("began", Value::Int(message.began as i64)),
             ("ended", Value::Int(message.ended as i64)),
+            ("firing", Value::Int(message.firing as i64)),
             ("text", Value::from(message.text.as_str())),
         ];
 

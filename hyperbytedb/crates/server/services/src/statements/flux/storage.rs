@@ -8,7 +8,7 @@ use std::sync::Arc;
 use auth::{Identity, may_write};
 use flux::{
     Access, Aggregate, AlertOutcome, BucketRef, Budget, MemoryLimit, Points, Post, Read,
-    RunningTask, SeriesStream, Storage,
+    RequestTally, RunningTask, SeriesStream, Storage,
 };
 use flux_reader::BucketReader;
 use parking_lot::Mutex;
@@ -354,9 +354,17 @@ impl Storage for NodeStorage<'_> {
         Ok((duration_ns > 0).then_some(duration_ns))
     }
 
-    fn sent_requests(&self) -> u64 {
-        self.task
-            .map_or(0, |task| task.notifier.deliveries().counts.sent())
+    fn requests(&self) -> RequestTally {
+        let Some(task) = self.task else {
+            return RequestTally::default();
+        };
+
+        let counts = task.notifier.deliveries().counts;
+        RequestTally {
+            attempted: counts.total(),
+            sent: counts.sent(),
+            delivered: counts.delivered,
+        }
     }
 
     fn keep_alert(&self, outcome: AlertOutcome) {
