@@ -53,6 +53,11 @@ pub enum ReduceFunction {
     Sample(usize),
     /// Follows each series by itself, so it needs a [`SeriesFollower`] in place of a [`GroupReducer`].
     Followed(FollowedFunction),
+    /// The area under the curve per `unit` nanoseconds. It interpolates between buckets, so it needs an
+    /// [`Integrator`](crate::transform::Integrator) in place of a [`GroupReducer`].
+    Integral {
+        unit: i64,
+    },
     /// No reduction: returns every row.
     Rows,
 }
@@ -79,6 +84,7 @@ impl ReduceFunction {
             ReduceFunction::Top { bottom: true, .. } => "bottom",
             ReduceFunction::Sample(_) => "sample",
             ReduceFunction::Followed(function) => function.name(),
+            ReduceFunction::Integral { .. } => "integral",
             ReduceFunction::Rows => "rows",
         }
     }
@@ -88,9 +94,10 @@ impl ReduceFunction {
     pub fn result_type(&self, input: Option<DataType>) -> Option<DataType> {
         match self {
             ReduceFunction::Count | ReduceFunction::CountDistinct => Some(DataType::Integer),
-            ReduceFunction::Mean | ReduceFunction::Median | ReduceFunction::Stddev => {
-                Some(DataType::Float)
-            }
+            ReduceFunction::Mean
+            | ReduceFunction::Median
+            | ReduceFunction::Stddev
+            | ReduceFunction::Integral { .. } => Some(DataType::Float),
             ReduceFunction::Followed(function) => function.result_type(input),
             _ => input,
         }

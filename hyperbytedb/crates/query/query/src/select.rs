@@ -270,6 +270,7 @@ fn run_functions<'a>(
         partition_indices,
         is_lone_selector: calls.len() == 1 && is_selector(&calls[0]) && !holds_values,
         holds_values,
+        has_ordered_rows: subquery::has_ordered_rows(select),
         fill: scope.fill,
         timezone: select.timezone,
         interval: scope.interval,

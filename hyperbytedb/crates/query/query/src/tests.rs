@@ -4,6 +4,7 @@ mod calendar;
 mod encode;
 mod explain;
 mod followed;
+mod integral;
 mod limits;
 mod memory;
 mod operators;

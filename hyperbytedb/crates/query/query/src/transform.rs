@@ -7,6 +7,7 @@ mod integral;
 use influxql::ast::DataType;
 
 pub(crate) use average::{AverageFunction, Warmup};
+pub(crate) use integral::Integrator;
 
 use crate::aggregate::unsupported_type_error;
 use crate::blocks::GroupSeries;
@@ -126,9 +127,9 @@ impl Transform {
             Transform::CumulativeSum => cumulative_sum(&series),
             Transform::Elapsed { unit } => elapsed(&series, *unit),
             Transform::Integral { unit } => {
-                let points: Vec<(i64, f64)> = float_points(&series).collect();
-                let is_float = matches!(series.values, Column::Float(_));
-                float_series(integral::integral(&points, is_float, *unit, buckets))
+                let mut integrator = Integrator::new(*unit, *buckets, budget);
+                integrator.push(&series.times, &series.values)?;
+                integrator.finish()
             }
             Transform::Average(average) => float_series(average.apply(float_points(&series))),
             Transform::HoltWinters {
@@ -162,12 +163,17 @@ fn float_series(points: Vec<(i64, f64)>) -> GroupSeries {
     }
 }
 
-/// The values as floats, with their times.
-fn float_points(series: &GroupSeries) -> impl ExactSizeIterator<Item = (i64, f64)> + '_ {
-    let values = match series.values.cast(DataType::Float) {
+/// The values as floats. Those that are no numbers become null.
+fn float_values(values: &Column) -> arrow_array::Float64Array {
+    match values.cast(DataType::Float) {
         Column::Float(array) => array,
         other => arrow_array::Float64Array::new_null(other.len()),
-    };
+    }
+}
+
+/// The values as floats, with their times.
+fn float_points(series: &GroupSeries) -> impl ExactSizeIterator<Item = (i64, f64)> + '_ {
+    let values = float_values(&series.values);
     series
         .times
         .iter()

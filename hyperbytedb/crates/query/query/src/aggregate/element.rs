@@ -167,6 +167,8 @@ fn typed_reducer<E: Element>(
             budget,
         )),
         ReduceFunction::Sample(n) => Box::new(SampleReducer::new(*n, budget)),
-        ReduceFunction::Followed(_) => unreachable!("these functions have a pass of their own"),
+        ReduceFunction::Followed(_) | ReduceFunction::Integral { .. } => {
+            unreachable!("these functions do not reduce each bucket by itself")
+        }
     }
 }

@@ -25,6 +25,8 @@ pub struct CallBuilder {
     pub is_lone_selector: bool,
     /// True under `fill(hold, …)`.
     pub holds_values: bool,
+    /// True if the rows of each group arrive in the order of their times.
+    pub has_ordered_rows: bool,
     pub fill: Fill,
     pub timezone: Option<time_zones::Zone>,
     pub interval: Option<Interval>,
@@ -238,6 +240,13 @@ impl CallBuilder {
 
         let argument = &args[0];
         transform.check_type(argument_type(argument)?)?;
+        if let Transform::Integral { unit } = transform
+            && self.has_ordered_rows
+            && matches!(argument, Expr::VarRef { .. })
+        {
+            return self.build_leaf(ReduceFunction::Integral { unit }, argument, time);
+        }
+
         let input = self.build_call(argument, input_time)?;
         Ok(CallNode::Transform {
             input: Box::new(input),

@@ -12,7 +12,7 @@ use crate::error::QueryError;
 use crate::expression::Expression;
 use crate::expression::column::Column;
 use crate::expression::value::Value;
-use crate::plan::{SelectPlan, companion_args};
+use crate::plan::{PlanSource, SelectPlan, companion_args};
 use crate::system_names::MEASUREMENT_KEY;
 
 /// The origin of a column in the outer rows.
@@ -56,6 +56,15 @@ pub(super) fn inner_dimensions(inner: &SelectPlan, request: &RowRequest) -> Vec<
     dimensions.sort();
     dimensions.dedup();
     dimensions
+}
+
+/// Returns true if the rows of each group are known to reach a statement in the order of their times. Those of tables
+/// and of raw subqueries do. A raw subquery over filled buckets may pass them on series by series.
+pub(super) fn has_ordered_rows(select: &SelectPlan) -> bool {
+    select.sources.iter().all(|source| match source {
+        PlanSource::Table(_) => true,
+        PlanSource::Subquery(inner) => inner.is_raw() && has_ordered_rows(inner),
+    })
 }
 
 fn inner_fill(inner: &SelectPlan) -> Fill {

@@ -15,6 +15,7 @@ use crate::memory_budget::{MemoryBudget, Reservation};
 use crate::plan::SelectPlan;
 use crate::scan::{EndRows, ScanWindow, SeriesEnd, TimeSpan, TopN};
 use crate::select::source::{ColumnRequest, RowRequest, ScanContext, read_rows};
+use crate::transform::Integrator;
 use crate::window::TimeBuckets;
 
 /// Computes leaf calls that share a time range and buckets, using a single scan.
@@ -33,7 +34,12 @@ pub(super) fn compute_groups<'a>(
         .collect();
     let bounded_columns = inputs
         .iter()
-        .filter(|(leaf, _)| leaf.function != ReduceFunction::Rows)
+        .filter(|(leaf, _)| {
+            !matches!(
+                leaf.function,
+                ReduceFunction::Rows | ReduceFunction::Integral { .. }
+            )
+        })
         .map(|(_, index)| *index)
         .collect();
     let aux: Vec<usize> = aux.iter().map(column_index).collect();
@@ -193,6 +199,10 @@ enum LeafState {
     Reduce(Box<GroupReducer>),
     /// Returns the rows unchanged.
     Buffer(RowBuffer),
+    Integral {
+        column_index: usize,
+        integrator: Box<Integrator>,
+    },
 }
 
 struct RowBuffer {
@@ -212,29 +222,40 @@ impl LeafState {
         budget: &MemoryBudget,
     ) -> LeafState {
         let data_type = leaf.input.data_type;
-        if leaf.function == ReduceFunction::Rows {
-            return LeafState::Buffer(RowBuffer {
+        match leaf.function {
+            ReduceFunction::Rows => LeafState::Buffer(RowBuffer {
                 column_index,
                 data_type,
                 times: Vec::new(),
                 values: Vec::new(),
                 memory: budget.reservation(),
-            });
+            }),
+            ReduceFunction::Integral { unit } => LeafState::Integral {
+                column_index,
+                integrator: Box::new(Integrator::new(unit, leaf.buckets, budget)),
+            },
+            _ => LeafState::Reduce(Box::new(GroupReducer::new(
+                &leaf.function,
+                data_type,
+                leaf.buckets,
+                column_index,
+                aux.to_vec(),
+                end_state.clone(),
+                budget,
+            ))),
         }
-        LeafState::Reduce(Box::new(GroupReducer::new(
-            &leaf.function,
-            data_type,
-            leaf.buckets,
-            column_index,
-            aux.to_vec(),
-            end_state.clone(),
-            budget,
-        )))
     }
 
     fn push(&mut self, block: &Block) -> Result<(), QueryError> {
         match self {
             LeafState::Reduce(reducer) => reducer.push(block),
+            LeafState::Integral {
+                column_index,
+                integrator,
+            } => match block.columns.get(*column_index) {
+                Some(column) => integrator.push(&block.times, column),
+                None => Ok(()),
+            },
             LeafState::Buffer(buffer) => {
                 let Some(column) = block.columns.get(buffer.column_index) else {
                     return Ok(());
@@ -256,6 +277,7 @@ impl LeafState {
                 *end_state = next_state;
                 Ok(series)
             }
+            LeafState::Integral { integrator, .. } => Ok(integrator.finish()),
             LeafState::Buffer(buffer) => {
                 let mut values = Column::concat(&buffer.values)?;
                 if values.data_type().is_none() {
