@@ -209,7 +209,7 @@ impl Planner<'_> {
             .retain(|field| !matches!(&field.expr, Expr::VarRef { name, .. } if name == "time"));
         let fields = select_items(&statement)?;
 
-        let select_plan = SelectPlan {
+        let mut select_plan = SelectPlan {
             fields,
             columns: names,
             time_column,
@@ -230,6 +230,11 @@ impl Planner<'_> {
         };
         if let Some(feature) = following_feature {
             self.check_following(&select_plan, feature)?;
+        }
+        if let Some(zone) = select_plan.timezone
+            && select_plan.interval.is_some()
+        {
+            select_plan.pass_zone_to_following_subqueries(zone);
         }
         self.budget.add_inputs(&select_plan)?;
         Ok(select_plan)

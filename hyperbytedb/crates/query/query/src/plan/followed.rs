@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use influxql::ast::{DataType, Expr, SelectStatement};
 use storage::FieldSelection;
+use time_zones::Zone;
 
 use super::{PlanSource, Planner, SelectPlan, SourceTable};
 use crate::error::QueryError;
@@ -49,6 +50,20 @@ impl SelectPlan {
             PlanSource::Subquery(inner) => inner.follows_series(),
         });
         self.hold_limit_ns.is_some() || has_increase || has_following_subquery
+    }
+
+    /// Makes the subqueries that follow series form their buckets in a zone, unless they name their own. A month of UTC
+    /// would otherwise be counted in the month of the outer statement in which it begins. Ordinary subqueries keep
+    /// InfluxDB's meaning.
+    pub(super) fn pass_zone_to_following_subqueries(&mut self, zone: Zone) {
+        for source in &mut self.sources {
+            if let PlanSource::Subquery(inner) = source
+                && inner.follows_series()
+            {
+                let inner_zone = *inner.timezone.get_or_insert(zone);
+                inner.pass_zone_to_following_subqueries(inner_zone);
+            }
+        }
     }
 }
 

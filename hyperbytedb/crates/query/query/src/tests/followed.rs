@@ -277,6 +277,41 @@ fn results_serve_transformations_limits_and_outer_queries() {
 }
 
 #[test]
+fn following_subquery_forms_its_buckets_in_the_zone_of_the_outer_buckets() {
+    // The days of UTC have 1 and 6, and those of New York have 3 and 4.
+    let hours = [(-90, 100.0), (-84, 101.0), (-70, 103.0), (-60, 107.0)];
+    let db = sensor(&hours.map(|(hour, value)| (hour * 3600, value)));
+    let days = "GROUP BY time(1d) fill(none)";
+    let meter = "SELECT increase(v) AS x FROM m";
+    let in_new_york = "[[-327600,3],[-241200,4]]";
+
+    for (select, expected) in [
+        (format!("sum(x) FROM ({meter}) {days}"), in_new_york),
+        (format!("sum(x) FROM ({meter} {days}) {days}"), in_new_york),
+        (
+            format!("sum(x) FROM (SELECT max(x) AS x FROM ({meter})) {days}"),
+            in_new_york,
+        ),
+        (
+            format!("sum(x) FROM ({meter} tz('UTC')) {days}"),
+            "[[-414000,1],[-327600,6]]",
+        ),
+        (
+            format!("x FROM ({meter} {days})"),
+            "[[-345600,1],[-259200,6]]",
+        ),
+        (
+            format!("sum(x) FROM (SELECT count(v) AS x FROM m) {days}"),
+            "[[-414000,2],[-327600,2]]",
+        ),
+    ] {
+        let text = format!("SELECT {select} tz('America/New_York')");
+
+        assert_eq!(rows(&db, &text), expected, "{text}");
+    }
+}
+
+#[test]
 fn refusals_that_need_the_schema_name_the_obstacle_even_if_the_range_lacks_the_field() {
     let mut db = sensor(&[(1, 1.0)]);
     let phase = [(-9 * WEEK_SECS, Value::String("heat".to_owned()))];
