@@ -1,6 +1,7 @@
 //! Resolves a `SELECT` against the schema: sources become tables, wildcards become columns, and every reference gets a
 //! type.
 
+mod bare_subquery;
 mod fields;
 pub mod filter;
 pub(super) mod followed;
@@ -42,6 +43,9 @@ pub struct SelectPlan {
     pub fill: Fill,
     /// The limit of `fill(hold, …)`.
     pub hold_limit_ns: Option<i64>,
+    /// Set if the statement follows the series of a bare subquery, whose tables are its sources. These are the tags of
+    /// that subquery, sorted. Points that agree in them are one series.
+    pub series_tags: Option<Vec<String>>,
     pub limit: u64,
     pub offset: u64,
     pub slimit: u64,
@@ -183,9 +187,12 @@ impl Planner<'_> {
         };
         let mut sources = self.resolve_sources(&select.sources, selection)?;
         let following_feature = statement.following_feature();
-        if following_feature.is_some() {
-            self.add_fields_outside_range(&statement, selection, &mut sources)?;
-        }
+        let series_tags = match following_feature {
+            Some(feature) => {
+                self.prepare_followed_sources(&statement, feature, selection, &mut sources)?
+            }
+            None => None,
+        };
 
         let source_columns = types::SourceColumns::from_sources(&sources);
         for field in &mut statement.fields {
@@ -220,6 +227,7 @@ impl Planner<'_> {
             dimensions,
             fill: planned_fill(&statement, is_outermost),
             hold_limit_ns: statement.fill.hold_limit_ns(),
+            series_tags,
             limit: statement.limit,
             offset: statement.offset,
             slimit: statement.slimit,
@@ -325,6 +333,7 @@ impl SelectPlan {
             time_column: self.time_column.clone(),
             condition: self.condition.clone(),
             dimensions: self.dimensions.clone(),
+            series_tags: self.series_tags.clone(),
             ..*self
         }
     }

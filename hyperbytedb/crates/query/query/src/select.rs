@@ -138,6 +138,8 @@ pub fn run<'a>(
     mut scope: SelectScope,
     scan_context: &ScanContext<'a>,
 ) -> Result<BlockStream<'a>, QueryError> {
+    select.check_inherited_keys(&scope.dimensions)?;
+
     let mut scan_context = scan_context.clone();
     if let Some(page) = slimit::find_page(select, &scope, &scan_context)? {
         scope.groups = Some(Arc::new(page.groups));

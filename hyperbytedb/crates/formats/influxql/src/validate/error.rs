@@ -44,6 +44,11 @@ pub enum ValidateError {
         feature: &'static str,
         obstacle: &'static str,
     },
+    #[error(
+        "{feature} cannot use {name:?}, because its subquery drops that name; select a field in the subquery, or add a \
+         tag to its GROUP BY"
+    )]
+    DroppedName { feature: &'static str, name: String },
     /// An argument has the wrong kind or size.
     #[error("{0}")]
     Argument(String),

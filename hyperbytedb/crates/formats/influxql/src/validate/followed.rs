@@ -1,6 +1,7 @@
 //! Checks the statements that follow each series from its last point before the range: those with `fill(hold, …)`,
 //! `time_held()` or `increase()`. InfluxDB has none of these, so the messages are our own.
 
+use super::bare_subquery::check_kept_names;
 use super::{Result, SelectValidator, ValidateError, is_math_function};
 use crate::ast::{Expr, Fill, SelectStatement, Source};
 use crate::depth::ensure_stack;
@@ -75,8 +76,12 @@ impl SelectValidator {
             ));
         }
 
-        match self.find_obstacle(select) {
-            Some(obstacle) => Err(ValidateError::Unsupported { feature, obstacle }),
+        if let Some(obstacle) = self.find_obstacle(select) {
+            return Err(ValidateError::Unsupported { feature, obstacle });
+        }
+
+        match select.bare_subquery() {
+            Some(inner) => check_kept_names(select, inner, feature),
             None => Ok(()),
         }
     }
@@ -105,8 +110,11 @@ impl SelectValidator {
     /// The clause that keeps a statement from following its series, and what to do instead.
     fn find_obstacle(&self, select: &SelectStatement) -> Option<&'static str> {
         let is_subquery = |source: &Source| matches!(source, Source::Subquery(_));
-        if select.sources.iter().any(is_subquery) {
-            Some("a subquery as the source; move it into the subquery that reads the measurement")
+        if select.sources.iter().any(is_subquery) && select.bare_subquery().is_none() {
+            Some(
+                "this subquery; a subquery must be the only source, and have nothing but names of fields, measurements \
+                 and GROUP BY tags, as in FROM (SELECT value FROM kWh GROUP BY entity_id)",
+            )
         } else if !self.ascending {
             Some("ORDER BY time DESC, not even that of an outer query; remove DESC")
         } else if select.slimit > 0 || select.soffset > 0 {

@@ -2,6 +2,7 @@
 //! statement with several errors fails with the same message.
 
 mod argument;
+mod bare_subquery;
 mod dimension;
 mod error;
 mod field;

@@ -76,6 +76,14 @@ pub(super) struct SeriesPoint {
     pub value: Value,
 }
 
+impl SeriesPoint {
+    /// Returns true if `last()` prefers this point: it is later, or has the same time and a larger value.
+    pub fn supersedes(&self, other: &Self) -> bool {
+        let by_value = || compare(&self.value, &other.value);
+        self.time.cmp(&other.time).then_with(by_value).is_gt()
+    }
+}
+
 /// What one function has seen in one bucket. A new one stands for a bucket in which no value has met the condition.
 #[derive(Debug)]
 pub(super) enum BucketTotal {
@@ -211,7 +219,7 @@ fn beats(function: FollowedFunction, point: &SeriesPoint, other: &SeriesPoint) -
     match function {
         FollowedFunction::Min => by_value().is_lt(),
         FollowedFunction::Max => by_value().is_gt(),
-        _ => point.time.cmp(&other.time).then_with(by_value).is_gt(),
+        _ => point.supersedes(other),
     }
 }
 

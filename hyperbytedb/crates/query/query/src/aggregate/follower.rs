@@ -1,7 +1,7 @@
 //! Walks through the series of a group, one after another, and adds their values and changes to the group's buckets.
 //!
 //! It keeps the latest point of the current series and one total for each bucket, so its memory does not grow with the
-//! number of points.
+//! number of points. Of the values that a merged series has at one time, only the largest counts.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +43,10 @@ pub(crate) struct SeriesFollower {
     /// `None` for `increase()` without `fill(hold, …)`.
     hold: Option<HoldRule>,
     held: Option<HeldPoint>,
-    /// For `increase()`, the latest reading that has met the condition.
+    /// For `increase()`, the latest reading that has met the condition. It is counted once no larger one can follow at
+    /// the same time.
+    uncounted_reading: Option<SeriesPoint>,
+    /// The reading before that one.
     reading: Option<Value>,
     totals: BucketTotals,
 }
@@ -60,6 +63,7 @@ impl SeriesFollower {
         Self {
             hold,
             held: None,
+            uncounted_reading: None,
             reading: None,
             totals: BucketTotals {
                 function,
@@ -101,14 +105,20 @@ impl SeriesFollower {
                 continue;
             }
 
+            let point = SeriesPoint { time, value };
             let meets_condition = mask.is_none_or(|mask| mask.value(row));
             if self.totals.function == FollowedFunction::Increase && meets_condition {
-                self.count_reading(time, &value)?;
+                self.add_reading(point.clone())?;
             }
-            if self.hold.is_some() {
+            if self.hold.is_some()
+                && self
+                    .held
+                    .as_ref()
+                    .is_none_or(|held| point.supersedes(&held.point))
+            {
                 self.end_held_value(time)?;
                 self.held = Some(HeldPoint {
-                    point: SeriesPoint { time, value },
+                    point,
                     meets_condition,
                 });
             }
@@ -118,6 +128,9 @@ impl SeriesFollower {
 
     /// Lets the last value of the series hold as long as it may. The next rows belong to another series.
     pub fn end_series(&mut self) -> Result<(), QueryError> {
+        if let Some(reading) = self.uncounted_reading.take() {
+            self.count_reading(reading)?;
+        }
         self.reading = None;
         self.end_held_value(i64::MAX)
     }
@@ -127,14 +140,31 @@ impl SeriesFollower {
         self.totals.finish()
     }
 
-    fn count_reading(&mut self, time: i64, reading: &Value) -> Result<(), QueryError> {
-        let change_time = time.saturating_sub(READING_DELAY_NS);
-        if let Some(before) = self.reading.replace(reading.clone())
+    fn add_reading(&mut self, reading: SeriesPoint) -> Result<(), QueryError> {
+        let time = reading.time;
+        if let Some(earlier) = self.uncounted_reading.take_if(|other| other.time < time) {
+            self.count_reading(earlier)?;
+        }
+
+        if self
+            .uncounted_reading
+            .as_ref()
+            .is_none_or(|other| reading.supersedes(other))
+        {
+            self.uncounted_reading = Some(reading);
+        }
+        Ok(())
+    }
+
+    fn count_reading(&mut self, reading: SeriesPoint) -> Result<(), QueryError> {
+        let change_time = reading.time.saturating_sub(READING_DELAY_NS);
+        if let Some(before) = &self.reading
             && self.totals.buckets.time.contains(change_time)
         {
             let bucket = self.totals.bucket_at(change_time)?;
-            bucket.total.add_change(&before, reading)?;
+            bucket.total.add_change(before, &reading.value)?;
         }
+        self.reading = Some(reading.value);
         Ok(())
     }
 

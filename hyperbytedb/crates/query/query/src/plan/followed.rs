@@ -129,8 +129,26 @@ fn merge_fields(fields: &mut BTreeMap<String, FieldType>, others: Vec<(String, F
 }
 
 impl Planner<'_> {
+    /// Turns the sources of a following statement into the tables that it reads. Returns the tags of its bare subquery,
+    /// if it has one.
+    pub(super) fn prepare_followed_sources(
+        &mut self,
+        statement: &SelectStatement,
+        feature: &str,
+        selection: FieldSelection<'_>,
+        sources: &mut Vec<PlanSource>,
+    ) -> Result<Option<Vec<String>>, QueryError> {
+        let kept = self.unwrap_bare_subquery(feature, sources)?;
+        self.add_fields_outside_range(statement, selection, sources)?;
+
+        if let Some(kept) = &kept {
+            kept.restrict(sources);
+        }
+        Ok(kept.map(|kept| kept.tags))
+    }
+
     /// Gives each table the fields and types of the points that a statement reads outside its range.
-    pub(super) fn add_fields_outside_range(
+    fn add_fields_outside_range(
         &mut self,
         statement: &SelectStatement,
         selection: FieldSelection<'_>,
@@ -230,7 +248,7 @@ impl Planner<'_> {
 
     /// Returns true if a name in a condition is a field. One without values in the range has no type, and would pass
     /// for a missing tag. It counts too, so that a refusal does not depend on the range.
-    fn is_field(&self, select: &SelectPlan, name: &str, cast: Option<DataType>) -> bool {
+    pub(super) fn is_field(&self, select: &SelectPlan, name: &str, cast: Option<DataType>) -> bool {
         if let Some(data_type) = cast {
             return data_type != DataType::Tag;
         }

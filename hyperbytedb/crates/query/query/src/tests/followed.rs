@@ -312,6 +312,63 @@ fn following_subquery_forms_its_buckets_in_the_zone_of_the_outer_buckets() {
 }
 
 #[test]
+fn bare_subquery_merges_the_series_that_differ_in_a_dropped_tag_and_the_largest_value_wins_a_tie() {
+    let mut db = sensor(&[(1, 100.0), (12, 104.0), (14, 105.0), (16, 110.0)]);
+    write(
+        &mut db,
+        "b",
+        "v",
+        &floats(&[(5, 101.0), (12, 50.0), (14, 107.0)]),
+    );
+    write(&mut db, "b", "dropped", &floats(&[(11, 1.0), (12, 2.0)]));
+    let merged = "FROM (SELECT v FROM m) WHERE time >= 10s AND time < 20s";
+
+    for batch_rows in [1, 2, 7] {
+        db.batch_rows = batch_rows;
+
+        assert_eq!(
+            rows(&db, &format!("SELECT increase(*) {merged} GROUP BY *")),
+            "[[10,9]]"
+        );
+        assert_eq!(
+            rows(
+                &db,
+                &format!("SELECT integral(v), min(v), time_held(v) {merged} fill(hold, 1m)")
+            ),
+            "[[10,1064,101,10]]"
+        );
+    }
+    assert_eq!(
+        run(
+            &db,
+            "SELECT increase(v) FROM (SELECT v FROM m GROUP BY id) GROUP BY *"
+        ),
+        run(&db, "SELECT increase(v) FROM m GROUP BY id")
+    );
+}
+
+#[test]
+fn tag_that_a_bare_subquery_drops_cannot_be_used_from_further_out() {
+    let db = sensor(&[(1, 1.0), (2, 3.0)]);
+    let merged = "(SELECT increase(v) AS x FROM (SELECT v FROM m))";
+
+    assert_eq!(
+        rows(&db, &format!("SELECT sum(x) FROM {merged} GROUP BY *")),
+        "[[0,2]]"
+    );
+    for text in [
+        format!("SELECT sum(x) FROM {merged} GROUP BY id"),
+        format!("SELECT sum(x) FROM (SELECT x FROM {merged}) GROUP BY id"),
+        format!("SELECT top(x, id, 1) FROM {merged}"),
+        "SELECT increase(v) FROM (SELECT v, id FROM m)".to_owned(),
+    ] {
+        let result = rows(&db, &text);
+
+        assert!(result.contains("the tag \\\"id"), "{text}: {result}");
+    }
+}
+
+#[test]
 fn refusals_that_need_the_schema_name_the_obstacle_even_if_the_range_lacks_the_field() {
     let mut db = sensor(&[(1, 1.0)]);
     let phase = [(-9 * WEEK_SECS, Value::String("heat".to_owned()))];

@@ -3,6 +3,9 @@
 //! Every scan is grouped by the statement's keys first and by all other tags after them. The series thus arrive one by
 //! one, those of a group are adjacent, and the scans can be joined as they are read. One scan has the rows of the range.
 //! The points before the range come from a scan of `last()`, which does not read the older ones.
+//!
+//! A table of a bare subquery lists only the tags that the subquery keeps. One series may then have several rows with the
+//! same time, even in different blocks.
 
 mod condition;
 
