@@ -23,8 +23,8 @@ use crate::scan::Percent;
 use crate::window::TimeBuckets;
 
 pub(crate) use fold::BucketFolder;
-pub(crate) use followed::FollowedFunction;
-pub(crate) use follower::{HoldRule, SeriesFollower};
+pub(crate) use followed::{FollowedFunction, SeriesPoint};
+pub(crate) use follower::{ConditionState, HoldRule, SeriesFollower};
 
 /// A function that reduces the rows of a bucket.
 #[derive(Debug, Clone, PartialEq)]

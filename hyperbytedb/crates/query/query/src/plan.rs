@@ -46,6 +46,9 @@ pub struct SelectPlan {
     /// Set if the statement follows the series of a bare subquery, whose tables are its sources. These are the tags of
     /// that subquery, sorted. Points that agree in them are one series.
     pub series_tags: Option<Vec<String>>,
+    /// The fields of a condition that tests the values that hold, with their types. Empty if the condition concerns only
+    /// tags and the field of all functions, so that each point can be tested by itself.
+    pub held_condition_fields: Vec<(String, Option<DataType>)>,
     pub limit: u64,
     pub offset: u64,
     pub slimit: u64,
@@ -228,6 +231,7 @@ impl Planner<'_> {
             fill: planned_fill(&statement, is_outermost),
             hold_limit_ns: statement.fill.hold_limit_ns(),
             series_tags,
+            held_condition_fields: Vec::new(),
             limit: statement.limit,
             offset: statement.offset,
             slimit: statement.slimit,
@@ -237,7 +241,8 @@ impl Planner<'_> {
             has_target: statement.target.is_some(),
         };
         if let Some(feature) = following_feature {
-            self.check_following(&select_plan, feature)?;
+            followed::check_tables(&select_plan, feature)?;
+            select_plan.held_condition_fields = self.held_condition_fields(&select_plan)?;
         }
         if let Some(zone) = select_plan.timezone
             && select_plan.interval.is_some()
@@ -334,6 +339,7 @@ impl SelectPlan {
             condition: self.condition.clone(),
             dimensions: self.dimensions.clone(),
             series_tags: self.series_tags.clone(),
+            held_condition_fields: self.held_condition_fields.clone(),
             ..*self
         }
     }

@@ -71,7 +71,7 @@ impl FollowedFunction {
 
 /// A value of a series, and the time at which it was reported.
 #[derive(Debug, Clone)]
-pub(super) struct SeriesPoint {
+pub(crate) struct SeriesPoint {
     pub time: i64,
     pub value: Value,
 }

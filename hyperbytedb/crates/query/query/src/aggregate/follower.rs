@@ -31,18 +31,34 @@ pub(crate) struct HoldRule {
     pub now_ns: i64,
 }
 
-/// The latest point of a series under `fill(hold, …)`.
-struct HeldPoint {
-    point: SeriesPoint,
+/// What the condition says about a series under `fill(hold, …)`, until its next row.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct ConditionState {
     /// A point that fails the condition is not counted, but it has ended the value before it.
-    meets_condition: bool,
+    pub is_met: bool,
+    /// The time from which one of the condition's fields has no value, so that nothing holds.
+    pub end: i64,
+}
+
+impl ConditionState {
+    /// The state after a point that is tested by itself. It lasts as long as the value of that point.
+    pub fn of_point(is_met: bool) -> Self {
+        Self {
+            is_met,
+            end: i64::MAX,
+        }
+    }
 }
 
 /// Computes one function for one group.
 pub(crate) struct SeriesFollower {
     /// `None` for `increase()` without `fill(hold, …)`.
     hold: Option<HoldRule>,
-    held: Option<HeldPoint>,
+    /// Under `fill(hold, …)`, the latest point of the function's field.
+    held: Option<SeriesPoint>,
+    condition: ConditionState,
+    /// The time up to which `held` has been added to the buckets.
+    counted_until: i64,
     /// For `increase()`, the latest reading that has met the condition. It is counted once no larger one can follow at
     /// the same time.
     uncounted_reading: Option<SeriesPoint>,
@@ -63,6 +79,8 @@ impl SeriesFollower {
         Self {
             hold,
             held: None,
+            condition: ConditionState::of_point(true),
+            counted_until: i64::MIN,
             uncounted_reading: None,
             reading: None,
             totals: BucketTotals {
@@ -79,11 +97,9 @@ impl SeriesFollower {
     }
 
     /// Begins a series with its last point before the range.
-    pub fn set_earlier_point(&mut self, time: i64, value: Value, meets_condition: bool) {
-        self.held = Some(HeldPoint {
-            point: SeriesPoint { time, value },
-            meets_condition,
-        });
+    pub fn set_earlier_point(&mut self, point: SeriesPoint, condition: ConditionState) {
+        self.held = Some(point);
+        self.condition = condition;
     }
 
     /// Begins a series with the last reading before the range that meets the condition.
@@ -110,17 +126,31 @@ impl SeriesFollower {
             if self.totals.function == FollowedFunction::Increase && meets_condition {
                 self.add_reading(point.clone())?;
             }
-            if self.hold.is_some()
-                && self
-                    .held
-                    .as_ref()
-                    .is_none_or(|held| point.supersedes(&held.point))
-            {
-                self.end_held_value(time)?;
-                self.held = Some(HeldPoint {
-                    point,
-                    meets_condition,
-                });
+            if self.hold.is_some() {
+                self.count_held_value(time)?;
+                if self.offer_point(point) {
+                    self.condition = ConditionState::of_point(meets_condition);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Like [`SeriesFollower::push`], for a condition on fields whose values hold too. `conditions` has its state from
+    /// each row on. A row without a value changes that state, but does not renew the value that holds.
+    pub fn push_with_held_condition(
+        &mut self,
+        times: &[i64],
+        values: &Column,
+        conditions: &[ConditionState],
+    ) -> Result<(), QueryError> {
+        for (row, (&time, condition)) in times.iter().zip(conditions).enumerate() {
+            self.count_held_value(time)?;
+
+            self.condition = *condition;
+            let value = values.value(row);
+            if !matches!(value, Value::Null) {
+                self.offer_point(SeriesPoint { time, value });
             }
         }
         Ok(())
@@ -132,7 +162,11 @@ impl SeriesFollower {
             self.count_reading(reading)?;
         }
         self.reading = None;
-        self.end_held_value(i64::MAX)
+
+        self.count_held_value(i64::MAX)?;
+        self.held = None;
+        self.counted_until = i64::MIN;
+        Ok(())
     }
 
     /// The buckets that have a result, with the times at which they start.
@@ -168,27 +202,37 @@ impl SeriesFollower {
         Ok(())
     }
 
-    /// Adds the latest value to each bucket of the range in which it holds. The next point is at `next_time`.
-    fn end_held_value(&mut self, next_time: i64) -> Result<(), QueryError> {
-        let (Some(hold), Some(held)) = (self.hold, self.held.take()) else {
+    /// Lets a point hold, unless a larger one has the same time. Returns true if it holds.
+    fn offer_point(&mut self, point: SeriesPoint) -> bool {
+        let is_latest = self.held.as_ref().is_none_or(|held| point.supersedes(held));
+        if is_latest {
+            self.held = Some(point);
+        }
+        is_latest
+    }
+
+    /// Adds the latest value to each bucket of the range in which it holds, from the previous row to the one at
+    /// `next_time`.
+    fn count_held_value(&mut self, next_time: i64) -> Result<(), QueryError> {
+        let previous_time = std::mem::replace(&mut self.counted_until, next_time);
+        let (Some(hold), Some(held)) = (self.hold, &self.held) else {
             return Ok(());
         };
         let function = self.totals.function;
         let range = self.totals.buckets.time;
         let end = next_time
-            .min(held.point.time.saturating_add(hold.limit_ns))
+            .min(held.time.saturating_add(hold.limit_ns))
+            .min(self.condition.end)
             .min(hold.now_ns)
             .min(range.last.saturating_add(1));
 
-        let mut from = held.point.time.max(range.first);
+        let mut from = previous_time.max(range.first);
         while from < end {
             // The bucket gets a total even if the value fails the condition. That tells a result of 0 from none.
             let bucket = self.totals.bucket_at(from)?;
             let until = bucket.end.min(end);
-            if held.meets_condition {
-                bucket
-                    .total
-                    .add_held(function, &held.point, until.abs_diff(from));
+            if self.condition.is_met {
+                bucket.total.add_held(function, held, until.abs_diff(from));
             }
             from = until;
         }

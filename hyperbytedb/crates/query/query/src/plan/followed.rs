@@ -41,15 +41,17 @@ impl SelectPlan {
     /// Returns true if the statement or one of its subqueries has `fill(hold, …)` or `increase()`.
     #[must_use]
     pub fn follows_series(&self) -> bool {
-        let has_increase = self
-            .fields
-            .iter()
-            .any(|item| item.expr.any(|expr| increase_argument(expr).is_some()));
         let has_following_subquery = self.sources.iter().any(|source| match source {
             PlanSource::Table(_) => false,
             PlanSource::Subquery(inner) => inner.follows_series(),
         });
-        self.hold_limit_ns.is_some() || has_increase || has_following_subquery
+        self.hold_limit_ns.is_some() || self.has_increase() || has_following_subquery
+    }
+
+    fn has_increase(&self) -> bool {
+        self.fields
+            .iter()
+            .any(|item| item.expr.any(|expr| increase_argument(expr).is_some()))
     }
 
     /// Makes the subqueries that follow series form their buckets in a zone, unless they name their own. A month of UTC
@@ -216,38 +218,37 @@ impl Planner<'_> {
         self.schema.fields_in(table, time, selection, self.context)
     }
 
-    /// Makes the checks that need the schema. `feature` is the part of the statement that follows series.
-    pub(super) fn check_following(
+    /// Finds [`SelectPlan::held_condition_fields`].
+    ///
+    /// # Errors
+    /// If the statement has `increase()` and such a condition. `Quality = 'Good'` should bridge the readings that it
+    /// skips, whereas `mode = 'water'` should not, and the two cannot be told apart.
+    pub(super) fn held_condition_fields(
         &self,
         select: &SelectPlan,
-        feature: &str,
-    ) -> Result<(), QueryError> {
-        let mut measurements = HashSet::new();
-        if let Some(table) =
-            tables(select).find(|table| !measurements.insert(&table.name.measurement))
-        {
-            return Err(QueryError::Invalid(format!(
-                "{feature} cannot read the measurement {:?} twice, or from two retention policies or databases; use \
-                 one statement for each",
-                table.name.measurement
-            )));
-        }
+    ) -> Result<Vec<(String, Option<DataType>)>, QueryError> {
+        let mut tested_fields = references(&select.condition);
+        tested_fields.retain(|(name, cast)| self.is_field(select, name, *cast));
 
         let read_fields = references(select.fields.iter().map(|item| &item.expr));
-        for (name, cast) in references(&select.condition) {
-            let is_only_field = read_fields.iter().all(|(other, _)| *other == name);
-            if !is_only_field && self.is_field(select, name, cast) {
-                return Err(QueryError::Invalid(format!(
-                    "{feature} allows a condition on the field {name:?} only if all functions read that field; remove \
-                     the condition, or select the other fields in another statement"
-                )));
-            }
+        let other_field = tested_fields
+            .iter()
+            .find(|(name, _)| read_fields.iter().any(|(other, _)| other != name));
+        match other_field {
+            None => Ok(Vec::new()),
+            Some((name, _)) if select.has_increase() => Err(QueryError::Invalid(format!(
+                "increase() allows a condition on the field {name:?} only if all functions read that field; remove the \
+                 condition, or select the other fields in another statement"
+            ))),
+            Some(_) => Ok(tested_fields
+                .iter()
+                .map(|(name, cast)| ((*name).to_owned(), *cast))
+                .collect()),
         }
-        Ok(())
     }
 
     /// Returns true if a name in a condition is a field. One without values in the range has no type, and would pass
-    /// for a missing tag. It counts too, so that a refusal does not depend on the range.
+    /// for a missing tag. It counts too, so that the meaning of a condition does not depend on the range.
     pub(super) fn is_field(&self, select: &SelectPlan, name: &str, cast: Option<DataType>) -> bool {
         if let Some(data_type) = cast {
             return data_type != DataType::Tag;
@@ -260,6 +261,19 @@ impl Planner<'_> {
                     .table(&table.name, FieldSelection::Named(&names))
             })
             .any(|info| info.field_type(name).is_some())
+    }
+}
+
+/// Checks that a following statement reads each measurement once. `feature` is the part of it that follows series.
+pub(super) fn check_tables(select: &SelectPlan, feature: &str) -> Result<(), QueryError> {
+    let mut measurements = HashSet::new();
+    match tables(select).find(|table| !measurements.insert(&table.name.measurement)) {
+        Some(table) => Err(QueryError::Invalid(format!(
+            "{feature} cannot read the measurement {:?} twice, or from two retention policies or databases; use one \
+             statement for each",
+            table.name.measurement
+        ))),
+        None => Ok(()),
     }
 }
 

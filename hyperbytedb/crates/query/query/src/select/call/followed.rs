@@ -8,14 +8,18 @@
 //! same time, even in different blocks.
 
 mod condition;
+mod held_condition;
 
 use std::sync::Arc;
 
-use influxql::ast::Expr;
+use influxql::ast::{DataType, Expr};
 
 use self::condition::PointCondition;
+use self::held_condition::HeldCondition;
 use super::{GroupStream, GroupValues, Grouping, LeafCall};
-use crate::aggregate::{FollowedFunction, HoldRule, ReduceFunction, SeriesFollower};
+use crate::aggregate::{
+    ConditionState, FollowedFunction, HoldRule, ReduceFunction, SeriesFollower, SeriesPoint,
+};
 use crate::blocks::{Block, GroupKey, PeekableBlocks};
 use crate::distinct::DistinctList;
 use crate::error::QueryError;
@@ -38,6 +42,7 @@ pub(super) fn compute_groups<'a>(
     let request = FollowRequest {
         leaves: leaves.iter().map(|leaf| (*leaf).clone()).collect(),
         condition: select.condition.clone(),
+        held_condition_fields: select.held_condition_fields.clone(),
         dimensions: grouping.dimensions.clone(),
         hold: select.hold_limit_ns.map(|limit_ns| HoldRule {
             limit_ns,
@@ -63,6 +68,8 @@ pub(super) fn compute_groups<'a>(
 struct FollowRequest {
     leaves: Vec<LeafCall>,
     condition: Option<Expr>,
+    /// See [`SelectPlan::held_condition_fields`].
+    held_condition_fields: Vec<(String, Option<DataType>)>,
     /// The statement's own keys.
     dimensions: Vec<String>,
     hold: Option<HoldRule>,
@@ -108,6 +115,20 @@ impl TableFields {
             meter: meter.map(|field| self.meters.insert(field)),
         })
     }
+
+    /// Adds the fields of a condition, and returns their indices; `None` if one has no value in or before the range.
+    fn add_held(
+        &mut self,
+        held: &[(String, Option<DataType>)],
+        table: &SourceTable,
+    ) -> Option<Vec<usize>> {
+        held.iter()
+            .map(|(name, data_type)| {
+                let field = readable_field(table, name, (*data_type)?)?;
+                Some(self.all.insert(field))
+            })
+            .collect()
+    }
 }
 
 impl TableLeaf {
@@ -121,10 +142,10 @@ impl TableLeaf {
     }
 
     /// The time and value of a field in the result of [`last_points`].
-    fn last_point(&self, block: &Block, field: usize) -> Result<Option<(i64, Value)>, QueryError> {
+    fn last_point(&self, block: &Block, field: usize) -> Result<Option<SeriesPoint>, QueryError> {
         let value = self.values(block, 2 * field)?.value(0);
         let time = last_time(block, field)?.filter(|_| value != Value::Null);
-        Ok(time.map(|time| (time, value)))
+        Ok(time.map(|time| SeriesPoint { time, value }))
     }
 }
 
@@ -136,6 +157,8 @@ struct TablePass<'a> {
     hold: Option<HoldRule>,
     /// `None` if the condition concerns only tags, so that the scans have applied all of it.
     condition: Option<PointCondition>,
+    /// Set if the condition tests the values that hold, and not each point by itself.
+    held_condition: Option<HeldCondition>,
     /// For each series, the last points before the range that may hold in it.
     earlier_points: PeekableBlocks<'a>,
     /// For each series, the last readings before the range that meet the condition, however old.
@@ -167,6 +190,14 @@ impl<'a> TablePass<'a> {
             Some(range) if !range.is_empty() && !fields.all.is_empty() => range,
             _ => return Ok(None),
         };
+
+        let Some(held_fields) = fields.add_held(&request.held_condition_fields, table) else {
+            return Ok(None);
+        };
+        let held_condition = request
+            .hold
+            .filter(|_| !held_fields.is_empty())
+            .map(|hold| HeldCondition::new(held_fields, hold.limit_ns));
 
         let dimensions = series_dimensions(&request.dimensions, table);
         let condition = match &filter {
@@ -208,6 +239,7 @@ impl<'a> TablePass<'a> {
             dimension_count: request.dimensions.len(),
             hold: request.hold,
             condition,
+            held_condition,
             earlier_points,
             earlier_readings,
             rows,
@@ -284,21 +316,37 @@ impl<'a> TablePass<'a> {
             self.budget.check()?;
             self.push_rows(&block, followers)?;
         }
+
+        if let Some(held) = &mut self.held_condition {
+            held.end_series();
+        }
         followers
             .iter_mut()
             .try_for_each(SeriesFollower::end_series)
     }
 
     fn set_earlier_points(
-        &self,
+        &mut self,
         block: &Block,
         followers: &mut [SeriesFollower],
     ) -> Result<(), QueryError> {
+        let held_state = self
+            .held_condition
+            .as_mut()
+            .map(|held| held.set_earlier_points(block, self.condition.as_ref()))
+            .transpose()?;
+
         for (leaf, follower) in self.leaves.iter().zip(followers) {
             if let Some(field) = leaf.field
-                && let Some((time, value)) = leaf.last_point(block, field)?
+                && let Some(point) = leaf.last_point(block, field)?
             {
-                follower.set_earlier_point(time, value, self.earlier_point_matches(block, time)?);
+                let state = match held_state {
+                    Some(state) => state,
+                    None => {
+                        ConditionState::of_point(self.earlier_point_matches(block, point.time)?)
+                    }
+                };
+                follower.set_earlier_point(point, state);
             }
         }
         Ok(())
@@ -328,15 +376,41 @@ impl<'a> TablePass<'a> {
     ) -> Result<(), QueryError> {
         for (leaf, follower) in self.leaves.iter().zip(followers) {
             if let Some(meter) = leaf.meter
-                && let Some((_, value)) = leaf.last_point(block, meter)?
+                && let Some(point) = leaf.last_point(block, meter)?
             {
-                follower.set_earlier_reading(value);
+                follower.set_earlier_reading(point.value);
             }
         }
         Ok(())
     }
 
-    fn push_rows(&self, block: &Block, followers: &mut [SeriesFollower]) -> Result<(), QueryError> {
+    fn push_rows(
+        &mut self,
+        block: &Block,
+        followers: &mut [SeriesFollower],
+    ) -> Result<(), QueryError> {
+        let Some(held) = &mut self.held_condition else {
+            return self.push_tested_points(block, followers);
+        };
+
+        let states = held.push(block, self.condition.as_ref())?;
+        for (leaf, follower) in self.leaves.iter().zip(followers) {
+            if let Some(field) = leaf.field {
+                follower.push_with_held_condition(
+                    &block.times,
+                    &leaf.values(block, field)?,
+                    &states,
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    fn push_tested_points(
+        &self,
+        block: &Block,
+        followers: &mut [SeriesFollower],
+    ) -> Result<(), QueryError> {
         let mask = self
             .condition
             .as_ref()
