@@ -1,6 +1,7 @@
 //! `fill(hold, …)`, `time_held()` and `increase()` on a running node. The crate `query` tests their rules one by one.
 
 mod model;
+mod totals;
 
 use std::thread;
 use std::time::Duration;
@@ -82,7 +83,7 @@ fn points_around_the_range_count_although_their_shard_groups_have_other_fields_a
 }
 
 #[test]
-fn continuous_query_is_refused_and_the_advised_into_writes_only_buckets_with_a_value() {
+fn into_writes_only_buckets_with_a_value() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -100,20 +101,10 @@ fn continuous_query_is_refused_and_the_advised_into_writes_only_buckets_with_a_v
         ),
     ] {
         let select = format!("SELECT {}", select.replace("$day", ON_MONDAY));
-        let error = client.query_error(
-            "db",
-            &format!("CREATE CONTINUOUS QUERY q ON db BEGIN {select} END"),
-        );
-        assert!(
-            error.contains("a continuous query") && error.contains("INTO"),
-            "{error}"
-        );
-
         let target = select.split(' ').nth(3).unwrap();
         let _written = client.query("db", &select);
         assert_eq!(values(client, &format!("SELECT * FROM {target}")), expected);
     }
-    assert_eq!(values(client, "SHOW CONTINUOUS QUERIES"), json!([]));
 }
 
 #[test]

@@ -15,6 +15,7 @@ use influxql::{Interval, TimeRange, column_names, ensure_stack, reduce_field, sp
 use storage::FieldSelection;
 use time_zones::Zone;
 
+pub use self::followed::READING_DELAY_NS;
 use self::size::PlanBudget;
 use crate::context::QueryContext;
 use crate::error::QueryError;

@@ -1,5 +1,6 @@
 //! The scan limits of a statement, and counters of the rows and bytes it has read.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -9,6 +10,24 @@ use crate::scan_stats::ScanStats;
 
 /// The number of series that can be checked against a filter per cost unit.
 pub const SERIES_PER_COST_UNIT: u64 = 16;
+
+/// The intervals that a continuous query computes again, although points before them may have expired since.
+#[derive(Debug, Clone, Default)]
+pub struct RepeatedTimes(Arc<[Range<i64>]>);
+
+impl RepeatedTimes {
+    /// The ranges must be sorted and disjoint.
+    #[must_use]
+    pub fn new(ranges: impl IntoIterator<Item = Range<i64>>) -> Self {
+        Self(ranges.into_iter().collect())
+    }
+
+    #[must_use]
+    pub fn contains(&self, time: i64) -> bool {
+        let index = self.0.partition_point(|range| range.end <= time);
+        self.0.get(index).is_some_and(|range| range.contains(&time))
+    }
+}
 
 /// Counts the rows and bytes that are read for a statement. The byte count is the size of the decoded columns.
 #[derive(Debug, Default)]
@@ -33,6 +52,7 @@ pub struct ScanBudget {
     /// The start of the statement.
     start: Option<Instant>,
     reads_expired: bool,
+    repeated_times: RepeatedTimes,
     /// The statistics of the request, if the client requested them.
     stats: Option<Arc<ScanStats>>,
 }
@@ -90,9 +110,10 @@ impl ScanBudget {
 
     /// Creates the budget of a continuous query. Such a query also reads expired points that were retained for it.
     #[must_use]
-    pub fn for_continuous_query() -> Self {
+    pub fn for_continuous_query(repeated_times: RepeatedTimes) -> Self {
         Self {
             reads_expired: true,
+            repeated_times,
             ..Self::new(None)
         }
     }
@@ -101,6 +122,13 @@ impl ScanBudget {
     #[must_use]
     pub fn reads_expired(&self) -> bool {
         self.reads_expired
+    }
+
+    /// The times in which the statement must not take a missing earlier reading for the start of a meter. Only
+    /// continuous queries have any.
+    #[must_use]
+    pub fn repeated_times(&self) -> &RepeatedTimes {
+        &self.repeated_times
     }
 
     /// The maximum number of rows of one scan; `None` for no limit.

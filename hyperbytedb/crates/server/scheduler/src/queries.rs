@@ -24,6 +24,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use query::scan_budget::RepeatedTimes;
 use services::monitor::Statistics;
 use storage::{Engine, LastRun, Schema, TimeSpan};
 
@@ -225,6 +226,7 @@ impl Job for QueryJob {
         }
         let ranges = statement_ranges(definition, &mut run);
         let times = run.times.clone()?;
+        let repeated_times = RepeatedTimes::new(run.repeated.clone());
         let definition = definition.clone();
         let now_ns = context.engine.now_ns();
         Some(async move {
@@ -234,7 +236,7 @@ impl Job for QueryJob {
                 .split_by_types(&definition.schedule, times, &context.engine)
                 .and_then(|parts| build_batches(&definition, &ranges, &parts, now_ns));
             let output = match batches {
-                Ok(batches) => runner::run(&id, batches, &context).await,
+                Ok(batches) => runner::run(&id, batches, &repeated_times, &context).await,
                 Err(error) => Err(classify_error(&error)),
             };
             QueryOutcome {

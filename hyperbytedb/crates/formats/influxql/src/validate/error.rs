@@ -49,6 +49,13 @@ pub enum ValidateError {
          tag to its GROUP BY"
     )]
     DroppedName { feature: &'static str, name: String },
+    /// A continuous query follows series, and has a part that could make it store wrong totals. `obstacle` ends with the
+    /// remedy.
+    #[error("a continuous query with {feature} cannot have {obstacle}")]
+    UnsupportedInContinuousQuery {
+        feature: &'static str,
+        obstacle: String,
+    },
     /// An argument has the wrong kind or size.
     #[error("{0}")]
     Argument(String),

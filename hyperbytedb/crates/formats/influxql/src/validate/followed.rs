@@ -4,7 +4,6 @@
 use super::bare_subquery::check_kept_names;
 use super::{Result, SelectValidator, ValidateError, is_math_function};
 use crate::ast::{Expr, Fill, SelectStatement, Source};
-use crate::depth::ensure_stack;
 use crate::reduce::reduce_field;
 
 /// The functions that can read a field under `fill(hold, …)`.
@@ -38,27 +37,6 @@ impl SelectStatement {
         let is_call = |expr: &Expr| matches!(expr, Expr::Call { name, .. } if name == function);
         self.fields.iter().any(|field| field.expr.any(is_call))
     }
-}
-
-/// Checks that a `SELECT` can be that of a continuous query. A point changes the results of a followed series in all
-/// intervals up to the next point, but the scheduler computes only the interval of the point again.
-///
-/// This is no part of parsing, because earlier versions have stored such queries, which must stay readable.
-///
-/// # Errors
-/// When the statement or one of its subqueries follows series.
-pub fn validate_continuous_select(select: &SelectStatement) -> Result<()> {
-    if let Some(feature) = select.following_feature() {
-        return Err(ValidateError::Unsupported {
-            feature,
-            obstacle: "a continuous query; use it in an ordinary SELECT, which can store its result with INTO",
-        });
-    }
-
-    select.sources.iter().try_for_each(|source| match source {
-        Source::Measurement(_) => Ok(()),
-        Source::Subquery(inner) => ensure_stack(|| validate_continuous_select(inner)),
-    })
 }
 
 impl SelectValidator {
@@ -241,23 +219,6 @@ mod tests {
             let message = validate_select(&select(text)).unwrap_err().to_string();
 
             assert!(message.contains(part), "{text}: {message}");
-        }
-    }
-
-    #[test]
-    fn continuous_query_is_refused_if_it_or_a_subquery_follows_series() {
-        for (text, is_valid) in [
-            ("SELECT mean(increase) FROM m GROUP BY time(1h), hold", true),
-            ("SELECT 2 * increase(v) FROM m GROUP BY time(1h)", false),
-            ("SELECT time_held(v) FROM m GROUP BY time(1h)", false),
-            (
-                "SELECT max(x) FROM (SELECT mean(v) AS x FROM m fill(hold, 1h))",
-                false,
-            ),
-        ] {
-            let result = validate_continuous_select(&select(text));
-
-            assert_eq!(result.is_ok(), is_valid, "{text}: {result:?}");
         }
     }
 }

@@ -3,6 +3,7 @@
 
 mod argument;
 mod bare_subquery;
+mod continuous;
 mod dimension;
 mod error;
 mod field;
@@ -12,9 +13,9 @@ mod function;
 #[cfg(test)]
 mod tests;
 
+pub use continuous::validate_continuous_select;
 pub use dimension::validate_cardinality_dimension;
 pub use error::ValidateError;
-pub use followed::validate_continuous_select;
 
 use crate::ast::{Expr, Fill, SelectStatement, Source};
 use crate::depth::ensure_stack;

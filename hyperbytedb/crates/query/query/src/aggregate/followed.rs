@@ -97,6 +97,8 @@ pub(super) enum BucketTotal {
     Selected(Option<SeriesPoint>),
     FloatChange(f64),
     IntegerChange(i128),
+    /// A change in the bucket may depend on an expired reading. The result is null, whatever else is added.
+    Unknown,
 }
 
 impl BucketTotal {
@@ -141,7 +143,7 @@ impl BucketTotal {
                     *selected = Some(point.clone());
                 }
             }
-            Self::FloatChange(_) | Self::IntegerChange(_) => {}
+            Self::FloatChange(_) | Self::IntegerChange(_) | Self::Unknown => {}
         }
     }
 
@@ -157,6 +159,7 @@ impl BucketTotal {
             (Self::IntegerChange(sum), Value::Unsigned(before), Value::Unsigned(reading)) => {
                 *sum += meter_change(i128::from(*before), i128::from(*reading));
             }
+            (Self::Unknown, _, _) => {}
             _ => {
                 return Err(QueryError::Internal(
                     "the readings of increase() do not have the planned type".to_owned(),
@@ -188,6 +191,7 @@ impl BucketTotal {
                 _ => Value::Float(constant.unwrap_or(area / nanos)),
             },
             Self::Selected(selected) => selected.map_or(Value::Null, |point| point.value),
+            Self::Unknown => Value::Null,
             Self::FloatChange(sum) => Value::Float(sum),
             Self::IntegerChange(sum) => Value::Integer(i64::try_from(sum).map_err(|_| {
                 QueryError::Invalid(

@@ -16,6 +16,7 @@ use crate::expression::column::Column;
 use crate::expression::value::Value;
 use crate::memory_budget::{MemoryBudget, Reservation};
 use crate::plan::followed::READING_DELAY_NS;
+use crate::scan_budget::RepeatedTimes;
 use crate::window::TimeBuckets;
 
 /// The memory of one bucket in a tree whose nodes are half full.
@@ -64,6 +65,7 @@ pub(crate) struct SeriesFollower {
     uncounted_reading: Option<SeriesPoint>,
     /// The reading before that one.
     reading: Option<Value>,
+    repeated_times: RepeatedTimes,
     totals: BucketTotals,
 }
 
@@ -74,6 +76,7 @@ impl SeriesFollower {
         input: Option<DataType>,
         buckets: TimeBuckets,
         hold: Option<HoldRule>,
+        repeated_times: RepeatedTimes,
         budget: &MemoryBudget,
     ) -> Self {
         Self {
@@ -83,6 +86,7 @@ impl SeriesFollower {
             counted_until: i64::MIN,
             uncounted_reading: None,
             reading: None,
+            repeated_times,
             totals: BucketTotals {
                 function,
                 input,
@@ -192,12 +196,20 @@ impl SeriesFollower {
 
     fn count_reading(&mut self, reading: SeriesPoint) -> Result<(), QueryError> {
         let change_time = reading.time.saturating_sub(READING_DELAY_NS);
-        if let Some(before) = &self.reading
-            && self.totals.buckets.time.contains(change_time)
-        {
-            let bucket = self.totals.bucket_at(change_time)?;
-            bucket.total.add_change(before, &reading.value)?;
+        if self.totals.buckets.time.contains(change_time) {
+            match &self.reading {
+                Some(before) => {
+                    let bucket = self.totals.bucket_at(change_time)?;
+                    bucket.total.add_change(before, &reading.value)?;
+                }
+                // The stored total may include the change from a reading that has expired since.
+                None if self.repeated_times.contains(change_time) => {
+                    self.totals.bucket_at(change_time)?.total = BucketTotal::Unknown;
+                }
+                None => {}
+            }
         }
+
         self.reading = Some(reading.value);
         Ok(())
     }

@@ -1,9 +1,12 @@
 //! Tests `fill(hold, …)`, `time_held()` and `increase()`. The process tests compare them with a model, on real files.
 
+use std::sync::Arc;
+
 use super::memory::MemoryDatabase;
 use super::{SECOND, context, run, run_with};
 use crate::context::QueryContext;
 use crate::expression::value::Value;
+use crate::scan_budget::{RepeatedTimes, ScanBudget};
 
 const WEEK_SECS: i64 = 7 * 24 * 3600;
 
@@ -439,6 +442,34 @@ fn long_text_in_a_condition_holds_across_the_slices_of_a_block() {
             "SELECT integral(v) FROM m WHERE mode != 'off' fill(hold, 1m)"
         ),
         "[[0,10]]"
+    );
+}
+
+#[test]
+fn in_a_repeat_the_bucket_of_a_first_reading_has_no_increase_even_if_a_value_holds() {
+    let mut db = sensor(&[(1, 1.0), (11, 2.0), (21, 3.0), (31, 4.0), (41, 5.0)]);
+    write(
+        &mut db,
+        "b",
+        "v",
+        &floats(&[(15, 0.0), (30, 70.0), (35, 72.0)]),
+    );
+    write(&mut db, "c", "v", &floats(&[(42, 10.0), (43, 15.0)]));
+    let repeated_times = RepeatedTimes::new([0..10 * SECOND, 10 * SECOND..40 * SECOND]);
+    let repeat = QueryContext {
+        scan_budget: Arc::new(ScanBudget::for_continuous_query(repeated_times)),
+        ..context()
+    };
+
+    let result = run_with(
+        &db,
+        "SELECT increase(v), max(v) FROM m WHERE v > 0 AND time >= 10s AND time < 50s GROUP BY time(10s) fill(hold, 1m)",
+        &repeat,
+    );
+
+    assert!(
+        result.contains("[[10,1,2],[20,null,3],[30,3,72],[40,6,72]]"),
+        "{result}"
     );
 }
 

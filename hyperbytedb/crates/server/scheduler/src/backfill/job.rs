@@ -118,7 +118,8 @@ async fn execute_step(
     mut step: PreparedStep,
     context: &JobContext,
 ) -> Result<(PreparedStep, RunOutput), RunFailure> {
-    let output = runner::run(id, std::mem::take(&mut step.batches), context).await?;
+    let batches = std::mem::take(&mut step.batches);
+    let output = runner::run(id, batches, &step.repeated_times, context).await?;
     match output.failure {
         Some(failure) if failure.cause == FailureCause::Invalid && !step.has_mixed_types => {
             Err(failure)

@@ -5,6 +5,7 @@ use std::ops::Range;
 use influxql::ast::SelectStatement;
 use points::calendar::rfc3339;
 use query::error::QueryError;
+use query::scan_budget::RepeatedTimes;
 use services::statements::backfills::too_old_message;
 use storage::{Backfill, Engine};
 
@@ -13,6 +14,7 @@ use super::target;
 use crate::queries::batches::build_batches;
 use crate::queries::definition::QueryDefinition;
 use crate::queries::join::can_combine_runs;
+use crate::queries::schedule::Schedule;
 use crate::queries::sources::{SourceRetention, SourceTables};
 
 /// A safety margin that is added to the target's expiry cutoff. A step rarely takes longer than this.
@@ -25,6 +27,8 @@ pub struct PreparedStep {
     pub times: Option<Range<i64>>,
     /// Batches are executed in order. The statements of one batch write different points.
     pub batches: Vec<Vec<SelectStatement>>,
+    /// The intervals that have results already, if the query follows series whose points can expire.
+    pub repeated_times: RepeatedTimes,
     /// True if a field has several types, so that a function may fail in some intervals and work in others.
     pub has_mixed_types: bool,
     /// Why some intervals of `times` are not computed.
@@ -79,25 +83,31 @@ pub fn prepare(
         progress.done_ns = writable_from;
     }
 
-    let intact_from = schedule.first_complete_from(retention.expired_before);
-    let (ranges, skip_reason) = if times.start < intact_from {
+    let tables = sources.target_tables(definition);
+    let intact_from = retention.intact_from(schedule);
+    let mut repeated_times = RepeatedTimes::default();
+    let mut skip_reason = None;
+    let ranges = if times.start < intact_from {
         // These intervals may have lost source points to expiry. Compute only those that have no result yet, so that a
         // partial result never replaces one that was computed from all points.
         times.end = times.end.min(intact_from);
-        let tables = sources.target_tables(definition);
         let empty_ranges =
             target::ranges_without_results(&tables, engine, schedule, times.clone())?;
-        let keeps_results = empty_ranges.first() != Some(&times);
-        (
-            empty_ranges,
-            keeps_results.then(|| retained_results_message(intact_from)),
-        )
+        if empty_ranges.first() != Some(&times) {
+            skip_reason = Some(retained_results_message(schedule, intact_from));
+        }
+        empty_ranges
     } else {
+        if retention.endangers_totals(schedule) {
+            let finished = target::ranges_with_results(&tables, engine, schedule, times.clone())?;
+            repeated_times = RepeatedTimes::new(finished);
+        }
+
         let from = schedule
             .covered_start(times.start)
             .max(allowed_from)
             .max(intact_from);
-        (std::iter::once(from..times.end).collect(), None)
+        std::iter::once(from..times.end).collect()
     };
 
     let mut parts = Vec::new();
@@ -115,15 +125,20 @@ pub fn prepare(
     Ok(PreparedStep {
         batches: build_batches(definition, &runs, &parts, start_ns)?,
         times: Some(times),
+        repeated_times,
         has_mixed_types: sources.has_mixed_types(),
         skip_reason,
     })
 }
 
-fn retained_results_message(intact_from: i64) -> String {
+fn retained_results_message(schedule: &Schedule, intact_from: i64) -> String {
+    let reason = if schedule.hold_limit_ns() > 0 {
+        "the values that held in them may have expired; to compute them again from the remaining points"
+    } else {
+        "their source points may have expired before the retention policy was lengthened; to compute them again"
+    };
     format!(
-        "existing results before {} were kept, because their source points may have expired before the retention \
-         policy was lengthened; to compute them again, delete them first",
+        "existing results before {} were kept, because {reason}, delete them first",
         rfc3339(intact_from)
     )
 }

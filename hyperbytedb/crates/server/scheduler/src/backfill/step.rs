@@ -4,6 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use influxql::Period;
+use query::plan::READING_DELAY_NS;
 use storage::BackfillRange;
 
 use crate::queries::schedule::Schedule;
@@ -45,10 +46,17 @@ pub fn next_step(
     count: i64,
 ) -> Option<Range<i64>> {
     let allowed_from = allowed_from.max(remaining.start);
-    // Search from the earliest time that a run covers. A query that looks back can produce a result for an interval
-    // that has no points itself.
-    let point = next_point(schedule.covered_start(allowed_from))?;
-    let start = schedule.interval_start(point).max(allowed_from);
+    let first_result = if schedule.following.is_some() {
+        // A value may hold in an interval without points, and the reading that closes an interval lies after it.
+        let point = next_point(allowed_from.saturating_sub(schedule.hold_limit_ns()))?;
+        point.saturating_sub(READING_DELAY_NS)
+    } else {
+        // Search from the earliest time that a run covers. A query that looks back can produce a result for an interval
+        // that has no points itself.
+        next_point(schedule.covered_start(allowed_from))?
+    };
+
+    let start = schedule.interval_start(first_result).max(allowed_from);
     if start >= remaining.end {
         return None;
     }
@@ -91,6 +99,7 @@ pub fn next_step_size(intervals: i64, elapsed: Duration) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::queries::schedule::Following;
 
     const MINUTE: i64 = 60_000_000_000;
     const HOUR: i64 = 60 * MINUTE;
@@ -104,6 +113,7 @@ mod tests {
             resample_for: None,
             zone: None,
             previous_intervals: 0,
+            following: None,
         }
     }
 
@@ -160,6 +170,21 @@ mod tests {
             to_hours(steps),
             [(0, 2), (2, 4), (5, 7), (7, 9), (216, 218), (218, 220)]
         );
+    }
+
+    #[test]
+    fn steps_of_totals_include_the_intervals_that_a_reading_closes_or_in_which_a_value_holds() {
+        let start_hours = |hold_limit_ns| -> Vec<i64> {
+            let schedule = Schedule {
+                following: Some(Following { hold_limit_ns }),
+                ..hourly()
+            };
+            let steps = steps(&schedule, 0..DAY, &[MINUTE, 10 * HOUR, DAY]);
+            steps.iter().map(|step| step.start / HOUR).collect()
+        };
+
+        assert_eq!(start_hours(0), [0, 9, 23]);
+        assert_eq!(start_hours(4 * HOUR), [0, 2, 4, 9, 11, 13, 23]);
     }
 
     #[test]

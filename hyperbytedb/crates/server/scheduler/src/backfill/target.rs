@@ -1,5 +1,6 @@
 //! Finds the time ranges in which a query's target accepts points, and those in which it already has results.
 
+use std::iter::once;
 use std::ops::Range;
 
 use storage::{Engine, Result, TableName, TimeSpan};
@@ -45,6 +46,30 @@ pub fn ranges_without_results(
         }
     }
     Ok(empty_ranges)
+}
+
+/// The other intervals than those of [`ranges_without_results`].
+///
+/// # Errors
+/// When a file cannot be read.
+pub fn ranges_with_results(
+    tables: &[TableName],
+    engine: &Engine,
+    schedule: &Schedule,
+    times: Range<i64>,
+) -> Result<Vec<Range<i64>>> {
+    let empty_ranges = ranges_without_results(tables, engine, schedule, times.clone())?;
+
+    let starts = once(times.start).chain(empty_ranges.iter().map(|empty| empty.end));
+    let ends = empty_ranges
+        .iter()
+        .map(|empty| empty.start)
+        .chain([times.end]);
+    Ok(starts
+        .zip(ends)
+        .map(|(start, end)| start..end)
+        .filter(|range| !range.is_empty())
+        .collect())
 }
 
 fn has_points(tables: &[TableName], engine: &Engine, times: &Range<i64>) -> Result<bool> {

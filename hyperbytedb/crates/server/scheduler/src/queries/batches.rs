@@ -97,7 +97,8 @@ pub fn build_batches(
         let statements = overlapping.map(|run| {
             let times = run.start.max(part.start)..run.end.min(part.end);
             let mut select = definition.select_for_range(&times, now)?;
-            if can_combine_runs {
+            // Without `fill(hold, …)`, the functions would have another meaning.
+            if can_combine_runs && select.fill.hold_limit_ns().is_none() {
                 select.fill = Fill::None;
             }
             Ok(select)
@@ -134,6 +135,7 @@ mod tests {
             due,
             checkpoint: schedule.checkpoint_for(now),
             times: schedule.run_range(due, now),
+            repeated: None,
             skipped: None,
         }
     }
@@ -152,8 +154,8 @@ mod tests {
     }
 
     #[test]
-    fn stored_query_with_increase_stays_readable_and_its_runs_fail_with_the_refusal() {
-        let text = "CREATE CONTINUOUS QUERY c ON d BEGIN SELECT increase(v) INTO o FROM m GROUP BY time(1s) END";
+    fn stored_query_that_would_be_refused_stays_readable_and_its_runs_fail_with_the_refusal() {
+        let text = "CREATE CONTINUOUS QUERY c ON d BEGIN SELECT increase(v) INTO o FROM m GROUP BY time(1s) fill(0) END";
         let definition = QueryDefinition::parse(text, 0).unwrap().unwrap();
         let runs = [0..SECOND, SECOND..2 * SECOND];
 
@@ -161,7 +163,7 @@ mod tests {
 
         let message = error.to_string();
         assert!(
-            message.starts_with("increase() cannot be used with a continuous query"),
+            message.starts_with("a continuous query with increase() cannot have a fill()"),
             "{message}"
         );
     }

@@ -8,7 +8,7 @@ use influxql::ast::{
 use influxql::{ensure_stack, parse_statement, split_condition};
 use query::error::QueryError;
 
-use super::schedule::Schedule;
+use super::schedule::{Following, Schedule};
 use crate::order::TableUsage;
 use crate::pattern::MeasurementPattern;
 
@@ -65,6 +65,9 @@ impl QueryDefinition {
             resample_for: create.resample_for,
             zone: select.zone(),
             previous_intervals: lookbacks.max().unwrap_or(0),
+            following: select.following_feature().map(|_| Following {
+                hold_limit_ns: select.fill.hold_limit_ns().unwrap_or(0),
+            }),
         };
         let patterns = measurements(&select)
             .into_iter()

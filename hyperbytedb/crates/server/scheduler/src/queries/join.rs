@@ -28,10 +28,15 @@ const AGGREGATES: &[&str] = &[
     "top",
 ];
 
-/// Returns true if the query's scheduled runs can be replaced by a single statement with `fill(none)` that spans all of
-/// their intervals. This requires that the statement writes the same points as the runs would.
+/// Returns true if the query's scheduled runs can be replaced by a single statement that spans all of their intervals,
+/// and leaves the empty ones unfilled. This requires that the statement writes the same points as the runs would.
 #[must_use]
 pub fn can_combine_runs(select: &SelectStatement, schedule: &Schedule) -> bool {
+    // A query that follows its series is refused if its intervals depend on each other.
+    if select.following_feature().is_some() {
+        return true;
+    }
+
     let limits = [select.limit, select.offset, select.slimit, select.soffset];
     let is_measurement = |source: &Source| matches!(source, Source::Measurement(_));
     let fields = || select.fields.iter().map(|field| &field.expr);
@@ -107,6 +112,7 @@ mod tests {
             resample_for: resample_for.map(Period::Fixed),
             zone: None,
             previous_intervals: 0,
+            following: None,
         };
         can_combine_runs(&select, &schedule)
     }
@@ -126,6 +132,7 @@ mod tests {
             ("percentile(v, 95)", true, true),
             ("percentile(v, 5)", false, false),
             ("integral(v)", false, false),
+            ("increase(v)", true, true),
         ] {
             let text = format!("SELECT {fields} FROM m GROUP BY time(1h)");
             assert_eq!(
@@ -147,6 +154,10 @@ mod tests {
         }
         for (text, expected) in [
             ("SELECT mean(v) FROM m GROUP BY time(1h) fill(0)", true),
+            (
+                "SELECT integral(v) FROM (SELECT v FROM m) GROUP BY time(1h) fill(hold, 1d)",
+                true,
+            ),
             (
                 "SELECT mean(v), max(w) FROM m GROUP BY time(1h) fill(0)",
                 false,

@@ -63,6 +63,7 @@ mod tests {
             resample_for: None,
             zone: None,
             previous_intervals,
+            following: None,
         };
         let arrival = |time, written_ns| Arrival {
             times: TimeSpan::new(time, time),

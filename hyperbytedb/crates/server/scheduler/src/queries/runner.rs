@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use influxql::ast::SelectStatement;
 use query::error::QueryError;
+use query::scan_budget::RepeatedTimes;
 use services::statements::{ContinuousRun, StatementError};
 use tracing::Instrument;
 
@@ -58,6 +59,7 @@ impl RunFailure {
 pub async fn run(
     id: &ContinuousQueryId,
     batches: Vec<Vec<SelectStatement>>,
+    repeated_times: &RepeatedTimes,
     context: &JobContext,
 ) -> Result<RunOutput, RunFailure> {
     let mut output = RunOutput::default();
@@ -67,7 +69,10 @@ pub async fn run(
         name = id.query.name
     );
     for batch in batches {
-        match run_batch(id, batch, context).instrument(span.clone()).await {
+        match run_batch(id, batch, repeated_times, context)
+            .instrument(span.clone())
+            .await
+        {
             Ok(points) => output.points += points,
             Err(failure) if !failure.is_permanent() => return Err(failure),
             Err(failure) if failure.cause == FailureCause::Invalid => {
@@ -83,6 +88,7 @@ pub async fn run(
 async fn run_batch(
     id: &ContinuousQueryId,
     selects: Vec<SelectStatement>,
+    repeated_times: &RepeatedTimes,
     context: &JobContext,
 ) -> Result<usize, RunFailure> {
     // A missing privilege only blocks the query, because it may be granted again.
@@ -105,6 +111,7 @@ async fn run_batch(
         owner,
         database: id.database.clone(),
         selects,
+        repeated_times: repeated_times.clone(),
         timeout: context.settings.timeout,
         written: written.clone(),
     };

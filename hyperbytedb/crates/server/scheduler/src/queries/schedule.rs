@@ -9,6 +9,9 @@
 //!    whatever the offset and time zone.
 //! 2. A run reaches back at least to the interval in which the previous run was due. Every interval is therefore
 //!    computed once after it has ended, even if `EVERY` is not a multiple or divisor of the interval.
+//!
+//! A query that follows its series begins each run one interval earlier. The reading that closes an interval is taken at
+//! its end, and often arrives after its run. That change would otherwise be counted in neither interval.
 
 use std::ops::Range;
 
@@ -32,6 +35,15 @@ pub struct Schedule {
     pub zone: Option<Zone>,
     /// The number of earlier intervals that the result of an interval depends on: 1 for `derivative(mean(v))`.
     pub previous_intervals: u32,
+    /// Set if the query has `increase()` or `fill(hold, …)`.
+    pub following: Option<Following>,
+}
+
+/// How a query follows its series from the points before an interval.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Following {
+    /// The limit of `fill(hold, …)`; 0 if no values hold.
+    pub hold_limit_ns: i64,
 }
 
 impl Schedule {
@@ -81,7 +93,16 @@ impl Schedule {
         let unfinished_start = self.interval_start(self.checkpoint_for(due.saturating_sub(1)));
         let resample_start =
             self.first_start_from(self.subtract_period(due, self.covered_period()));
-        let range = unfinished_start.min(resample_start)..self.run_end(now);
+        let mut start = unfinished_start.min(resample_start);
+        if self.following.is_some() {
+            let usual_period = self.interval.longer(self.run_period());
+            let usual_start = self
+                .first_start_from(self.subtract_period(due, usual_period))
+                .min(unfinished_start);
+            start = start.min(self.interval_start(usual_start.saturating_sub(1)));
+        }
+
+        let range = start..self.run_end(now);
         (!range.is_empty()).then_some(range)
     }
 
@@ -121,6 +142,13 @@ impl Schedule {
         (0..self.previous_intervals).fold(self.first_start_from(time), |start, _| {
             self.interval_end(start)
         })
+    }
+
+    /// The longest time for which a value holds; 0 without `fill(hold, …)`.
+    #[must_use]
+    pub fn hold_limit_ns(&self) -> i64 {
+        self.following
+            .map_or(0, |following| following.hold_limit_ns)
     }
 
     /// The start of the interval about `count` intervals after `start`.

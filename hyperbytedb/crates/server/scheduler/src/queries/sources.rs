@@ -52,6 +52,25 @@ impl SourceRetention {
             }
         })
     }
+
+    /// Returns true if a query follows series whose earlier points can expire, because a policy has or had a duration.
+    #[must_use]
+    pub fn endangers_totals(&self, schedule: &Schedule) -> bool {
+        let has_duration = self.duration_ns != i64::MAX || self.expired_before != i64::MIN;
+        schedule.following.is_some() && has_duration
+    }
+
+    /// The start of the first interval whose result may be replaced. Earlier ones may have lost points before a policy was
+    /// lengthened, or the points whose values held in them.
+    #[must_use]
+    pub fn intact_from(&self, schedule: &Schedule) -> i64 {
+        if !self.endangers_totals(schedule) {
+            return schedule.first_complete_from(self.expired_before);
+        }
+
+        let complete_since = self.retained_since.max(self.expired_before);
+        schedule.first_start_from(complete_since.saturating_add(schedule.hold_limit_ns()))
+    }
 }
 
 /// Finds the retention policy of a measurement. Stored queries always name both the database and the policy.

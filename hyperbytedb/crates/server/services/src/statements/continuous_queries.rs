@@ -1,16 +1,23 @@
 //! `CREATE`, `DROP` and `SHOW CONTINUOUS QUERIES`. The crate `scheduler` runs the queries.
 
 use auth::{Identity, may_see_query};
-use influxql::ast::{CreateContinuousQuery, Statement};
-use influxql::{parse_query, parse_statement, validate_continuous_select};
+use influxql::ast::{CreateContinuousQuery, SelectStatement, Statement};
+use influxql::{format_duration, parse_query, parse_statement, validate_continuous_select};
+use points::calendar::HOUR_NS;
+use query::context::QueryContext;
 use query::error::{ConflictKind, QueryError};
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text_cell};
+use query::plan::plan_within;
+use query::schema::SchemaView;
 use replication::SchemaChanger;
-use storage::{BackfillStep, ContinuousQuery, Database, Engine, Schema, SchemaChange, Version};
+use storage::{
+    BackfillStep, ContinuousQuery, Database, Engine, Schema, SchemaChange, TimeSpan, Version,
+};
 
 use super::backfills;
-use super::names::{check_policies, check_target, qualify_names};
+use super::names::{check_policies, check_target, qualify_names, visit_measurements};
+use super::schema::SchemaContext;
 
 /// The maximum number of continuous queries across all databases. It equals the number of queries whose last run the
 /// nodes of a cluster can report to each other.
@@ -21,13 +28,15 @@ const MAX_QUERIES: usize = proto::limits::MAX_LAST_RUNS;
 ///
 /// # Errors
 /// When a database or policy in it does not exist, the name is taken by another query, there are too many queries,
-/// the times of the backfill are invalid, or the query uses `fill(hold, …)` or `increase()`.
+/// the times of the backfill are invalid, or the query follows series and could store wrong totals.
 pub fn create(
     create: &CreateContinuousQuery,
     identity: &Identity,
-    now: i64,
-    schema_changer: &SchemaChanger,
+    schema_context: SchemaContext<'_>,
+    context: &QueryContext,
 ) -> Result<(), QueryError> {
+    let now = schema_context.engine.now_ns();
+    let schema_changer = schema_context.changes;
     validate_continuous_select(&create.select)
         .map_err(|error| QueryError::Invalid(error.to_string()))?;
 
@@ -53,7 +62,16 @@ pub fn create(
         Ok(create)
     })?;
 
+    // Repeating the statement must go on working after a policy was shortened.
     let name = create.name.clone();
+    let is_new = !schema_context
+        .engine
+        .with_schema(|schema| schema.has_continuous_query(&database, &name));
+    if is_new && let Some(feature) = create.select.following_feature() {
+        schema_changer.resolve(|schema| check_retention(&create.select, feature, now, schema))?;
+        check_plan(&create.select, schema_context.schema_view, context)?;
+    }
+
     let text = Statement::CreateContinuousQuery(create).to_string();
     let owner = identity.name().map(str::to_string);
     let created = Version::ZERO;
@@ -81,6 +99,56 @@ pub fn create(
         if_never_run: true,
     };
     backfills::apply_step(&database, &name, step, schema_changer)
+}
+
+/// Checks that the sources of a following query keep all points that a run reads: those of its interval, of the one
+/// before it, and of the time for which a value holds. `select` must be fully qualified.
+fn check_retention(
+    select: &SelectStatement,
+    feature: &str,
+    now: i64,
+    schema: &Schema,
+) -> Result<(), QueryError> {
+    let interval_ns = select
+        .interval_at(now)
+        .map_or(0, |interval| interval.period().mean_nanos());
+    let limit_ns = select.fill.hold_limit_ns().unwrap_or(0);
+    let needed_ns = interval_ns.saturating_mul(2).saturating_add(limit_ns);
+
+    let mut sources = Vec::new();
+    let mut without_target = SelectStatement {
+        target: None,
+        ..select.clone()
+    };
+    visit_measurements(&mut without_target, &mut |source| {
+        sources.push(source.clone())
+    });
+
+    for source in sources {
+        let database = schema.database(source.database.as_deref().unwrap_or_default())?;
+        let policy = database.policy(source.retention_policy.as_deref())?;
+        if policy.duration_ns != 0 && policy.duration_ns < needed_ns {
+            let needed_hours = needed_ns.unsigned_abs().div_ceil(HOUR_NS.unsigned_abs());
+            return Err(QueryError::Invalid(format!(
+                "a continuous query with {feature} needs the points of two intervals plus the limit of any \
+                 fill(hold), here {needed_hours}h, but the retention policy {:?} keeps them for only {}; lengthen the \
+                 policy, shorten the limit, or store shorter intervals such as days and add them up when you query",
+                policy.name,
+                format_duration(policy.duration_ns)
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Makes the refusals that depend on which names are fields, so that they are not first seen as errors of the runs.
+fn check_plan(
+    select: &SelectStatement,
+    schema_view: &dyn SchemaView,
+    context: &QueryContext,
+) -> Result<(), QueryError> {
+    let instant = TimeSpan::new(context.now_ns, context.now_ns);
+    plan_within(select, schema_view, context, instant).map(drop)
 }
 
 /// Drops a continuous query.

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use influxql::ast::{Query, SelectStatement, Statement};
 use query::context::QueryContext;
 use query::error::QueryError;
-use query::scan_budget::ScanBudget;
+use query::scan_budget::{RepeatedTimes, ScanBudget};
 use tokio::runtime::Handle;
 
 use super::error::StatementError;
@@ -26,6 +26,7 @@ pub struct ContinuousRun {
     pub owner: Identity,
     pub database: String,
     pub selects: Vec<SelectStatement>,
+    pub repeated_times: RepeatedTimes,
     /// The time limit of all statements together.
     pub timeout: Option<Duration>,
     /// Receives the number of points written.
@@ -88,7 +89,9 @@ fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(
     for select in &request.selects {
         let context = QueryContext {
             deadline: running.deadline,
-            scan_budget: Arc::new(ScanBudget::for_continuous_query()),
+            scan_budget: Arc::new(ScanBudget::for_continuous_query(
+                request.repeated_times.clone(),
+            )),
             ..running.context(service)
         };
         let query = Arc::new(to_query(Some(select)));

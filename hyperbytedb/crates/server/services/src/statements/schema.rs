@@ -5,6 +5,7 @@ use influxql::ast::{CreateDatabase, PolicyOptions, Statement};
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::output::SeriesChunk;
+use query::schema::SchemaView;
 use replication::SchemaChanger;
 use storage::{Engine, PolicyChange, SchemaChange};
 
@@ -17,6 +18,7 @@ use super::{backfills, continuous_queries, measurements, renames, shards, subscr
 #[derive(Clone, Copy)]
 pub struct SchemaContext<'a> {
     pub engine: &'a Engine,
+    pub schema_view: &'a dyn SchemaView,
     pub changes: &'a SchemaChanger,
     /// How long writes to the old name are forwarded after a rename, in nanoseconds.
     pub forward_ns: i64,
@@ -49,7 +51,7 @@ pub fn apply(
             return measurements::alter(alter, schema_context.forward_ns, engine, changes, context);
         }
         Statement::CreateContinuousQuery(create) => {
-            continuous_queries::create(create, identity, engine.now_ns(), changes)?;
+            continuous_queries::create(create, identity, schema_context, context)?;
         }
         Statement::Backfill {
             name,

@@ -280,6 +280,7 @@ impl QueryService {
     ) -> Result<Vec<SeriesChunk>, QueryError> {
         let schema_context = schema::SchemaContext {
             engine: &self.engine,
+            schema_view: self.schema.as_ref(),
             changes: &self.changes.pinned(&permit.pins),
             forward_ns: i64::try_from(self.limits.rename_forwarding.as_nanos()).unwrap_or(i64::MAX),
             accepts_unsigned: self.write.accepts_unsigned(),

@@ -30,6 +30,7 @@ use crate::plan::filter::{TableFilter, for_table, tag_condition};
 use crate::plan::followed::{times_before, times_holding_into, with_closing_readings};
 use crate::plan::{SelectPlan, SourceTable, predicate};
 use crate::scan::{AggregateCall, AggregateFunction, FieldRef, Scan, ScanOutput, TimeSpan};
+use crate::scan_budget::RepeatedTimes;
 use crate::select::source::{ScanContext, readable_field, run_scan, tables_by_name};
 
 /// Computes leaf calls that share a time range and buckets. Each measurement is read when the previous one is done.
@@ -164,6 +165,7 @@ struct TablePass<'a> {
     /// For each series, the last readings before the range that meet the condition, however old.
     earlier_readings: PeekableBlocks<'a>,
     rows: PeekableBlocks<'a>,
+    repeated_times: RepeatedTimes,
     budget: MemoryBudget,
 }
 
@@ -243,6 +245,7 @@ impl<'a> TablePass<'a> {
             earlier_points,
             earlier_readings,
             rows,
+            repeated_times: scans.context.scan_budget.repeated_times().clone(),
             budget: scans.budget.clone(),
         }))
     }
@@ -292,6 +295,7 @@ impl<'a> TablePass<'a> {
                 input.data_type,
                 *buckets,
                 self.hold,
+                self.repeated_times.clone(),
                 &self.budget,
             )
         };

@@ -17,6 +17,7 @@ fn schedule(interval: i64) -> Schedule {
         resample_for: None,
         zone: None,
         previous_intervals: 0,
+        following: None,
     }
 }
 
@@ -331,6 +332,7 @@ prop_compose! {
             resample_for: span.filter(|span| span.mean_nanos() >= min_span.mean_nanos()),
             zone: influxql::find_zone(zone),
             previous_intervals: 0,
+            following: None,
         }
     }
 }

@@ -1,0 +1,121 @@
+//! Continuous queries that store the totals of meters.
+
+mod hundred_days;
+
+use process_tests::{Client, Sandbox, wait};
+use serde_json::{Value, json};
+
+use super::{DAY_NS, HOUR_NS, MONDAY, TIMEOUT, values, write};
+
+fn sandbox() -> Sandbox {
+    Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"")
+}
+
+/// Creates the database, whose default policy `raw` has this duration, and the policy `archive`.
+fn create_database(client: &Client, duration: &str) {
+    client.run(&format!(
+        "CREATE DATABASE db WITH DURATION {duration} SHARD DURATION 1d NAME raw"
+    ));
+    client.run("CREATE RETENTION POLICY archive ON db DURATION INF REPLICATION 1");
+}
+
+/// Runs statements that start backfills. Returns the state and the error of each when all have ended.
+fn backfill(client: &Client, statements: &str) -> Vec<(Value, Value)> {
+    client.run(statements);
+    wait::until("the backfills end", TIMEOUT, || {
+        let rows = client.rows("", "SHOW BACKFILLS");
+        let has_ended = |row: &Vec<Value>| row[1] != "waiting" && row[1] != "running";
+        let outcomes = rows.iter().map(|row| (row[1].clone(), row[7].clone()));
+        rows.iter().all(has_ended).then(|| outcomes.collect())
+    })
+}
+
+#[test]
+fn backfill_stores_the_days_without_points_that_a_reading_closes_or_in_which_a_value_holds() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    create_database(client, "INF");
+    for (value, day) in [(270, 0), (281, 1), (600, 30), (5, 70)] {
+        write(client, &[(&format!("kWh,from=s{day} v={value}"), 24 * day)]);
+        client.flush();
+    }
+    write(
+        client,
+        &[("W v=0", 0), ("W v=2400", 6), ("W v=0", 7), ("W v=40", 18)],
+    );
+
+    let outcomes = backfill(
+        client,
+        "CREATE CONTINUOUS QUERY used ON db BACKFILL BEGIN \
+         SELECT increase(v) INTO archive.used FROM (SELECT v FROM kWh) GROUP BY time(1d) END; \
+         CREATE CONTINUOUS QUERY held ON db BACKFILL BEGIN \
+         SELECT mean(v) INTO archive.held FROM W GROUP BY time(1d) fill(hold, 3d) END",
+    );
+
+    assert_eq!(outcomes, vec![(json!("finished"), Value::Null); 2]);
+    let used = [(0, 11), (29, 319), (69, 5)]
+        .map(|(day, used)| [json!(MONDAY + day * DAY_NS), json!(used)]);
+    assert_eq!(client.rows("db", "SELECT * FROM archive.used"), used);
+    assert_eq!(
+        values(client, "SELECT * FROM archive.held"),
+        json!([[110], [40], [40], [40]])
+    );
+}
+
+#[test]
+fn late_reading_corrects_the_first_day_of_a_meter_only_after_its_result_is_deleted() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    create_database(client, "5000w");
+    write(client, &[("m v=10", 5), ("m v=11", 6), ("m v=20", 30)]);
+    let repeat = || {
+        backfill(client, "BACKFILL CONTINUOUS QUERY q ON db");
+        values(client, "SELECT * FROM archive.used")
+    };
+    client.run("CREATE CONTINUOUS QUERY q ON db BEGIN SELECT increase(v) INTO archive.used FROM m GROUP BY time(1d) END");
+    assert_eq!(repeat(), json!([[1], [9]]));
+
+    write(client, &[("m v=14", 7)]);
+    assert_eq!(repeat(), json!([[1], [6]]));
+
+    let _deleted = client.query(
+        "db",
+        &format!("DELETE FROM used WHERE time < {}", MONDAY + HOUR_NS),
+    );
+    assert_eq!(repeat(), json!([[4], [6]]));
+}
+
+#[test]
+fn query_that_could_store_wrong_totals_is_refused_and_the_advice_works() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    create_database(client, "30d");
+    client.write("db", r#"m v=1,mode="water""#);
+    let create = |name: &str, rest: &str| {
+        format!(
+            "CREATE CONTINUOUS QUERY {name} ON db BEGIN SELECT increase(v) INTO archive.used FROM {rest} END"
+        )
+    };
+    let monthly = "(SELECT v FROM m) GROUP BY time(1mo)";
+
+    for (rest, part) in [
+        (monthly, r#"here 1461h, but the retention policy "raw""#),
+        ("m GROUP BY time(1d) fill(hold, 29d)", "here 744h"),
+        ("m GROUP BY time(1d) fill(0)", "fill()"),
+        ("m WHERE mode = 'water' GROUP BY time(1d)", r#""mode""#),
+    ] {
+        let error = client.query_error("db", &create("q", rest));
+
+        assert!(error.contains(part), "{rest}: {error}");
+    }
+    assert_eq!(values(client, "SHOW CONTINUOUS QUERIES"), json!([]));
+
+    client.run(&create("daily", "m GROUP BY time(1d) fill(hold, 28d)"));
+    client.run("ALTER RETENTION POLICY raw ON db DURATION 1461h");
+    client.run(&create("monthly", monthly));
+    client.run("ALTER RETENTION POLICY raw ON db DURATION 30d");
+    client.run(&create("monthly", monthly));
+}
