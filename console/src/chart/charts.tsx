@@ -9,7 +9,7 @@ import { drawPlot, type PlotSettings, type TimeAxis } from './plot'
 
 const HEIGHT_PX = { single: 320, stacked: 200, phone: 220 }
 
-interface Marks extends Pick<PlotSettings, 'threshold'> {
+interface Marks extends Pick<PlotSettings, 'threshold' | 'isStepped'> {
   /** For those who do not see a chart that has no table. */
   description?: string
 }

@@ -24,6 +24,8 @@ export interface PlotSettings extends TimeAxis {
   hiddenLines: Set<string>
   /** A value to mark with a dashed line. The value axis always includes it. */
   threshold?: number
+  /** Whether each value lasts until the next one, instead of changing gradually. */
+  isStepped?: boolean
 }
 
 const HUES = [255, 30, 150, 320, 85, 200, 0, 120, 285, 60]
@@ -38,7 +40,7 @@ const MIN_SEGMENT_PX = 4
 const VALUE_MARGIN = 0.1
 
 function lineSeries(
-  { times, isDark, hiddenLines }: PlotSettings,
+  { times, isDark, hiddenLines, isStepped }: PlotSettings,
   { label, values }: PlotSettings['lines'][number],
   index: number,
 ): uPlot.Series {
@@ -53,6 +55,7 @@ function lineSeries(
     show: !hiddenLines.has(label),
     dash: index < HUES.length ? undefined : [2 + 2 * Math.floor(index / HUES.length), 3],
     width: 1.5,
+    ...(isStepped && { paths: uPlot.paths.stepped?.({ align: 1 }) }),
     value: (_, value): string => (typeof value === 'number' ? legendValue(value) : ''),
     gaps: (plot): uPlot.Series.Gaps =>
       parts.slice(1).map(([first], previous) => [x(plot, parts[previous]?.[1] ?? first), x(plot, first)]),

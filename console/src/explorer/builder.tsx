@@ -3,12 +3,23 @@ import { useState } from 'preact/hooks'
 import { count } from '../format'
 import { containing } from '../influxql/quote'
 import { hasPassword } from '../influxql/statements'
+import type { Language } from '../language'
 import { typingRests, useLast, useLoaded } from '../loaded'
 import { Problem } from '../parts/problem'
 import { NAMES_MAX, tagValues } from '../server/schema'
 import { zone, zoneName } from '../time/zone'
 import { loadColumns, SCHEMA_POLL_MS, type Source, sourceText } from './lookup'
-import { FUNCTIONS, filterValues, INTERVALS, type Selection, toggled, toggleField, toggleFilter } from './selection'
+import {
+  canHold,
+  FUNCTIONS,
+  filterValues,
+  HOLD_LIMITS,
+  INTERVALS,
+  type Selection,
+  toggled,
+  toggleField,
+  toggleFilter,
+} from './selection'
 
 interface Props {
   source: Source
@@ -23,8 +34,9 @@ const SEARCH_FROM = 12
 export function Builder({
   editedText,
   changeCount,
+  language,
   ...props
-}: Props & { editedText?: string; changeCount: number }): JSX.Element {
+}: Props & { editedText?: string; changeCount: number; language: Language }): JSX.Element {
   const { source, selection, onChange } = props
   const { value, error } = useLoaded(
     JSON.stringify([source, changeCount]),
@@ -42,7 +54,7 @@ export function Builder({
         </p>
       )}
       <Problem error={error} />
-      <Aggregation {...props} />
+      <Aggregation {...props} language={language} />
       <fieldset>
         <legend>Fields</legend>
         {[...fields.values()].map((field) => (
@@ -68,16 +80,20 @@ export function Builder({
   )
 }
 
-function Aggregation({ selection, onChange }: Props): JSX.Element {
+function Aggregation({ selection, onChange, language }: Props & { language: Language }): JSX.Element {
+  const isInfluxql = language === 'influxql'
+  const functions = FUNCTIONS.filter((name) => isInfluxql || name !== 'increase')
   const chooseFunction = (name: string): void => onChange({ ...selection, function: name as Selection['function'] })
   const chooseInterval = (interval: string): void =>
     onChange({ ...selection, interval: interval as Selection['interval'], timeZone: zoneName(zone.value) })
+  const chooseHold = (chosen: string): void =>
+    onChange({ ...selection, hold: HOLD_LIMITS.find((limit) => limit === chosen) })
   return (
     <div class="aggregation">
       <label>
         <small>Function</small>
         <select value={selection.function} onChange={(event): void => chooseFunction(event.currentTarget.value)}>
-          {FUNCTIONS.map((name) => (
+          {functions.map((name) => (
             <option key={name}>{name}</option>
           ))}
         </select>
@@ -94,6 +110,20 @@ function Aggregation({ selection, onChange }: Props): JSX.Element {
           ))}
         </select>
       </label>
+      {isInfluxql && (
+        <label title="Each value lasts until the next point, but at most this long">
+          <small>Hold values</small>
+          <select
+            value={selection.hold ?? 'off'}
+            disabled={!canHold(selection)}
+            onChange={(event): void => chooseHold(event.currentTarget.value)}
+          >
+            {['off', ...HOLD_LIMITS].map((limit) => (
+              <option key={limit}>{limit}</option>
+            ))}
+          </select>
+        </label>
+      )}
     </div>
   )
 }

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
-import { type Range, rangeText, usesVariable } from '../influxql/range'
+import { type Range, rangeBounds, rangeText, usesVariable } from '../influxql/range'
+import { holdsValues, statements } from '../influxql/statements'
 import { languageOf } from '../language'
 import { useLoaded } from '../loaded'
 import { useShared } from '../shared'
@@ -12,6 +13,7 @@ import { rangeLabel } from './time-controls'
 
 interface Findings {
   hasPointsInRange: boolean
+  hasEarlierPoints: boolean
   /** The range of all points, if the statement may have missed some of them. */
   widerSpan?: TimeSpan
   /** The measurement in other retention policies. */
@@ -28,8 +30,10 @@ async function locatePoints(source: Source, range: Range | undefined, signal: Ab
   // Even over all time, a grouping by time ends now.
   const isCutAtNow = range && rangeText(range) === rangeText(ALL_TIME) && whole && whole.last > Date.now()
   const isWider = isCutAtNow || whole?.first !== inRange?.first || whole?.last !== inRange?.last
+  const bounds = range && rangeBounds(range, Date.now())
   return {
     hasPointsInRange: inRange !== undefined,
+    hasEarlierPoints: whole !== undefined && bounds !== undefined && whole.first < bounds.from,
     widerSpan: whole && isWider ? spanAround(whole) : undefined,
     others: all.filter(({ policy }) => policy !== source.policy),
   }
@@ -51,7 +55,8 @@ export function EmptyResultHint({
   )
   const shownZone = useShared(zone)
   if (!source || !value) return null
-  const { hasPointsInRange, widerSpan, others } = value
+  const { hasPointsInRange, hasEarlierPoints, widerSpan, others } = value
+  const couldHoldValues = languageOf(spec) === 'influxql' && !statements(spec.q ?? '').some(holdsValues)
   const name = `“${source.measurement}”`
   return (
     <>
@@ -59,6 +64,14 @@ export function EmptyResultHint({
         <p class="hint">
           {name} has points{range && ' in this time range'}, but none that the statement selects. Check its field names
           and conditions. Tag values take single quotes.
+        </p>
+      )}
+      {hasEarlierPoints && couldHoldValues && (
+        <p class="hint">
+          {name} has points before this time range. If a sensor writes only when its value changes,{' '}
+          {activeSelection(spec) ? 'set “Hold values”, which adds' : 'use'} <code>fill(hold, 7d)</code> with a function
+          such as <code>mean</code> or <code>last</code>. Each value then lasts until the next point, for up to seven
+          days.
         </p>
       )}
       {widerSpan && (

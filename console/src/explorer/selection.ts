@@ -1,13 +1,20 @@
 /** What is selected in the schema tree, and the statement that it stands for. */
 import { fluxString } from '../flux/syntax'
 import { identifier, literal, source } from '../influxql/quote'
+import { languageOf } from '../language'
 import type { Field } from '../server/schema'
 import type { QuerySpec } from './query-spec'
 
-export const FUNCTIONS = ['mean', 'median', 'min', 'max', 'sum', 'count', 'first', 'last', 'none'] as const
+export const FUNCTIONS = ['mean', 'median', 'min', 'max', 'sum', 'count', 'first', 'last', 'increase', 'none'] as const
 export const INTERVALS = ['auto', '10s', '1m', '5m', '1h', '1d'] as const
+export const HOLD_LIMITS = ['1h', '1d', '7d', '30d'] as const
 
 type Aggregate = Exclude<(typeof FUNCTIONS)[number], 'none'>
+/** The aggregates that all languages have. */
+type CommonAggregate = Exclude<Aggregate, 'increase'>
+
+/** The functions that InfluxQL can compute from values that hold. */
+const HOLD_FUNCTIONS: Selection['function'][] = ['mean', 'min', 'max', 'last', 'increase']
 
 export interface TagFilter {
   tag: string
@@ -25,10 +32,17 @@ export interface Selection {
   groupBy: string[]
   function: (typeof FUNCTIONS)[number]
   interval: (typeof INTERVALS)[number]
+  /** The limit of `fill(hold, …)`. Without one, values do not hold. */
+  hold?: (typeof HOLD_LIMITS)[number]
   /** Where days begin at midnight. */
   timeZone: string
   /** All tags with their SQL columns. The two differ if a field has the tag's name. */
   tagColumns: [tag: string, column: string][]
+}
+
+/** A selection without what only InfluxQL has. */
+interface CommonSelection extends Selection {
+  function: CommonAggregate | 'none'
 }
 
 const SQL_INTERVALS: Record<Selection['interval'], string> = {
@@ -40,7 +54,7 @@ const SQL_INTERVALS: Record<Selection['interval'], string> = {
   '1d': 'INTERVAL 1 DAY',
 }
 
-const SQL_AGGREGATES: Record<Aggregate, (column: string) => string> = {
+const SQL_AGGREGATES: Record<CommonAggregate, (column: string) => string> = {
   mean: (column) => `avg(${column})`,
   median: (column) => `quantileExactInclusive(0.5)(${column})`,
   min: (column) => `min(${column})`,
@@ -54,10 +68,25 @@ const SQL_AGGREGATES: Record<Aggregate, (column: string) => string> = {
 export const isNumeric = ({ type }: Field): boolean => /^(float|integer|unsigned)/.test(type)
 
 /** Strings and booleans have no mean, so they get `last`. */
-const aggregateFor = (field: Field, wanted: Aggregate): Aggregate =>
+const aggregateFor = <T extends Aggregate>(field: Field, wanted: T): T | 'last' =>
   isNumeric(field) || wanted === 'count' || wanted === 'first' ? wanted : 'last'
 
 const hasLocalDays = ({ interval, timeZone }: Selection): boolean => interval === '1d' && timeZone !== 'UTC'
+
+export const canHold = (selection: Selection): boolean => HOLD_FUNCTIONS.includes(selection.function)
+
+/** Flux has an `increase` too, but with another meaning. */
+const toCommon = (selection: Selection): CommonSelection => ({
+  ...selection,
+  function: selection.function === 'increase' ? 'mean' : selection.function,
+  hold: undefined,
+})
+
+/** Resets the choices that the query's language or the selected function does not have. */
+function supported(selection: Selection, spec: QuerySpec): Selection {
+  if (languageOf(spec) !== 'influxql') return toCommon(selection)
+  return canHold(selection) ? selection : { ...selection, hold: undefined }
+}
 
 /** Appends underscores until the name is free. */
 export function freeName(name: string, taken: string[]): string {
@@ -90,10 +119,11 @@ function influxqlStatement(selection: Selection, policy: string | undefined): st
   })
   const groups = [`time(${interval === 'auto' ? '$interval' : interval})`, ...tags]
   const zone = hasLocalDays(selection) ? ` tz(${literal(selection.timeZone)})` : ''
-  return `SELECT ${columns.join(', ')}\n${from}\nGROUP BY ${groups.join(', ')} fill(none)${zone}`
+  const fill = selection.hold ? `hold, ${selection.hold}` : 'none'
+  return `SELECT ${columns.join(', ')}\n${from}\nGROUP BY ${groups.join(', ')} fill(${fill})${zone}`
 }
 
-function sqlStatement(selection: Selection, database: string, policy: string | undefined): string {
+function sqlStatement(selection: CommonSelection, database: string, policy: string | undefined): string {
   const { fields, filters, groupBy, function: wanted, interval } = selection
   const columnsByTag = new Map(selection.tagColumns)
   const column = (tag: string): string => columnsByTag.get(tag) ?? tag
@@ -125,7 +155,7 @@ function sqlStatement(selection: Selection, database: string, policy: string | u
   return `SELECT ${columns.join(', ')}\n${from}\nGROUP BY ${[bucket, ...tags].join(', ')} ORDER BY ${[...tags, bucket].join(', ')}`
 }
 
-function fluxScript(selection: Selection, bucket: string): string {
+function fluxScript(selection: CommonSelection, bucket: string): string {
   const { fields, filters, groupBy, function: wanted, interval } = selection
   const filter = (column: string, values: string[]): string =>
     `filter(fn: (r) => ${values.map((value) => `r[${fluxString(column)}] == ${fluxString(value)}`).join(' or ')})`
@@ -163,15 +193,14 @@ function fluxScript(selection: Selection, bucket: string): string {
 /** The statement for a selection in the query's language and retention policy. Empty if no field is selected. */
 export function buildStatement(selection: Selection, { lang, db = '', rp }: QuerySpec): string {
   if (!selection.fields.length) return ''
-  if (lang === 'flux') return fluxScript(selection, rp ? `${db}/${rp}` : db)
-  return lang === 'sql' ? sqlStatement(selection, db, rp) : influxqlStatement(selection, rp)
+  if (lang === 'flux') return fluxScript(toCommon(selection), rp ? `${db}/${rp}` : db)
+  return lang === 'sql' ? sqlStatement(toCommon(selection), db, rp) : influxqlStatement(selection, rp)
 }
 
-export const withSelection = (spec: QuerySpec, selection: Selection): QuerySpec => ({
-  ...spec,
-  q: buildStatement(selection, spec),
-  selection: JSON.stringify(selection),
-})
+export function withSelection(spec: QuerySpec, wanted: Selection): QuerySpec {
+  const selection = supported(wanted, spec)
+  return { ...spec, q: buildStatement(selection, spec), selection: JSON.stringify(selection) }
+}
 
 const isText = (value: unknown): boolean => typeof value === 'string'
 
@@ -188,8 +217,11 @@ export function readSelection(spec: QuerySpec): Selection | undefined {
       ...selection.filters.flatMap(({ tag, values }) => [tag, ...values.map((value) => value)]),
       ...selection.tagColumns.flatMap(([tag, column]) => [column, tag]),
     ]
-    const hasKnownChoices = FUNCTIONS.includes(selection.function) && INTERVALS.includes(selection.interval)
-    return hasKnownChoices && texts.every(isText) ? selection : undefined
+    const hasKnownChoices =
+      FUNCTIONS.includes(selection.function) &&
+      INTERVALS.includes(selection.interval) &&
+      (selection.hold === undefined || HOLD_LIMITS.includes(selection.hold))
+    return hasKnownChoices && texts.every(isText) ? supported(selection, spec) : undefined
   } catch {
     return undefined
   }

@@ -218,8 +218,14 @@ export class QuerySession {
 
   /** Translates the tree's statement. A typed one stays as it is, but its results go. */
   async chooseLanguage(lang: string): Promise<void> {
-    if (!activeSelection(this.draft)) this.clearResults()
-    await this.choose({ lang })
+    const selection = activeSelection(this.draft)
+    if (!selection) this.clearResults()
+
+    const chosen = this.choose({ lang })
+    if (lang !== 'influxql' && (selection?.function === 'increase' || selection?.hold)) {
+      this.update({ notice: 'Only InfluxQL has “increase” and “Hold values”, so the chart no longer uses them.' })
+    }
+    await chosen
   }
 
   select(selection: Selection): Promise<void> {

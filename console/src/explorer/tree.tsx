@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { useDraft } from '../drafts'
 import { count } from '../format'
+import { languageOf } from '../language'
 import { typingRests, useLast, useLoaded } from '../loaded'
 import { Problem } from '../parts/problem'
 import { Builder } from './builder'
@@ -89,6 +90,7 @@ export function SchemaTree({
                   selection={selection}
                   editedText={activeSelection(draft) ? undefined : draft.q}
                   changeCount={changeCount}
+                  language={languageOf(draft)}
                   onChange={(next): void => void session.select(next)}
                 />
               )}

@@ -1,5 +1,5 @@
 import { withoutCredentials } from '../credentials'
-import { isSignificant, type Token, tokens } from './tokens'
+import { isSignificant, type Token, tokens, unquote } from './tokens'
 
 /** The statements of a text, without comments around them. */
 export function statements(text: string): Token[][] {
@@ -17,6 +17,19 @@ export const statementTexts = (text: string) => statements(text).map((statement)
 
 const isWord = (token: Token | undefined, word: string) =>
   token?.kind === 'keyword' && token.text.toUpperCase() === word
+
+/** Whether a statement has these names and symbols in a row, and not just in a string or a regular expression. */
+function hasSequence(statement: Token[], sequence: string[]): boolean {
+  const texts = statement.map((token) => (token.kind === 'string' ? '' : unquote(token).toLowerCase()))
+  return texts.some((_, start) => sequence.every((text, offset) => texts[start + offset] === text))
+}
+
+/** Whether a statement has `fill(hold, …)`. */
+export const holdsValues = (statement: Token[]): boolean => hasSequence(statement, ['fill', '(', 'hold'])
+
+/** Whether a statement has `fill(hold, …)` or `increase()`, so that each result stands for its whole time bucket. */
+export const followsSeries = (statement: Token[]): boolean =>
+  holdsValues(statement) || hasSequence(statement, ['increase', '('])
 
 /** Whether a text may have a password, which nothing may keep. Tokens are not used, since they can be misread. */
 export function hasPassword(text: string): boolean {

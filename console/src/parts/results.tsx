@@ -4,7 +4,7 @@ import { BarChart } from '../chart/bar-chart'
 import { Charts } from '../chart/charts'
 import type { TimeAxis } from '../chart/plot'
 import { count, counted, duration } from '../format'
-import { statementTexts } from '../influxql/statements'
+import { followsSeries, statements, statementTexts } from '../influxql/statements'
 import { barsOf } from '../result/bars'
 import { chartOf } from '../result/lines'
 import { type Progress, type Result, ROWS_MAX, type Run } from '../result/run'
@@ -37,6 +37,8 @@ export function Results({ run, axis, remark, actions }: ResultsProps) {
   const { state, results, error } = progress
   const changes = run.isConfirmed
   const asked = useMemo(() => statementTexts(run.text), [run])
+  const isInfluxql = (run.target.language ?? 'influxql') === 'influxql'
+  const stepped = useMemo(() => (isInfluxql ? statements(run.text).map(followsSeries) : []), [run])
   return (
     <section aria-label="Results" aria-busy={state === 'running'}>
       <div class="tools summary">
@@ -60,6 +62,7 @@ export function Results({ run, axis, remark, actions }: ResultsProps) {
           isWhole={state !== 'running'}
           hasAllRows={state === 'done' && !progress.isCut && !result.error}
           axis={axis}
+          isStepped={stepped[at]}
         />
       ))}
     </section>
@@ -111,9 +114,10 @@ interface AnswerProps {
   /** False if the run was cut, stopped or has failed. */
   hasAllRows: boolean
   axis: TimeAxis
+  isStepped?: boolean
 }
 
-function Answer({ result: { table, messages, error }, statement, isWhole, hasAllRows, axis }: AnswerProps) {
+function Answer({ result: { table, messages, error }, statement, isWhole, hasAllRows, axis, isStepped }: AnswerProps) {
   const lines = useMemo(() => (isWhole ? chartOf(table, axis.span !== undefined) : undefined), [table, isWhole])
   // A statement that groups by `$interval` asks for a time axis, even if only one interval has points.
   const bars = useMemo(() => (isWhole && !axis.span ? barsOf(table, lines !== undefined) : undefined), [table, isWhole])
@@ -130,7 +134,11 @@ function Answer({ result: { table, messages, error }, statement, isWhole, hasAll
           {message}
         </p>
       ))}
-      {bars ? <BarChart bars={bars} /> : lines && <Charts lines={lines} axis={axis} hasAllRows={hasAllRows} />}
+      {bars ? (
+        <BarChart bars={bars} />
+      ) : (
+        lines && <Charts lines={lines} axis={axis} hasAllRows={hasAllRows} isStepped={isStepped} />
+      )}
       {table.size > 0 ? (
         <Grid table={table} size={table.size} label={`Rows of ${statement ?? 'the result'}`} />
       ) : (
