@@ -2,6 +2,7 @@
 
 mod model;
 mod totals;
+mod untidy;
 
 use std::thread;
 use std::time::Duration;
