@@ -130,10 +130,12 @@ impl Integrator {
 /// The rows that have a number, as floats with their times.
 fn points_with_value(times: &[i64], values: &Column) -> impl Iterator<Item = (i64, f64)> {
     let floats = float_values(values);
-    times
-        .iter()
-        .enumerate()
-        .filter_map(move |(row, time)| floats.is_valid(row).then(|| (*time, floats.value(row))))
+    times.iter().enumerate().filter_map(move |(row, time)| {
+        if floats.is_null(row) {
+            return None;
+        }
+        Some((*time, floats.value(row)))
+    })
 }
 
 #[cfg(test)]
