@@ -2,6 +2,8 @@
 
 mod hundred_days;
 
+use std::time::SystemTime;
+
 use process_tests::{Client, Sandbox, wait};
 use serde_json::{Value, json};
 
@@ -85,6 +87,63 @@ fn late_reading_corrects_the_first_day_of_a_meter_only_after_its_result_is_delet
         &format!("DELETE FROM used WHERE time < {}", MONDAY + HOUR_NS),
     );
     assert_eq!(repeat(), json!([[4], [6]]));
+}
+
+#[test]
+fn totals_keep_one_type_if_the_meter_changes_from_integers_to_floats() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    create_database(client, "INF");
+    write(client, &[("m v=10i", 1), ("m v=13i", 2)]);
+    backfill(
+        client,
+        "CREATE CONTINUOUS QUERY q ON db BACKFILL BEGIN \
+         SELECT increase(v) INTO archive.used FROM m GROUP BY time(1d) END",
+    );
+    write(client, &[("m v=17.5", 30)]);
+
+    let outcomes = backfill(client, "BACKFILL CONTINUOUS QUERY q ON db");
+
+    assert_eq!(outcomes, [(json!("finished"), Value::Null)]);
+    assert_eq!(
+        values(client, "SELECT * FROM archive.used"),
+        json!([[3], [4.5]])
+    );
+}
+
+#[test]
+fn advice_to_replace_kept_totals_spares_those_whose_readings_have_expired() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    create_database(client, "INF");
+    let now_s = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let readings: String = (0..20)
+        .map(|day| format!("m v={day} {}000000000\n", now_s - (20 - day) * 86_400))
+        .collect();
+    client.write("db", &readings);
+    backfill(
+        client,
+        "CREATE CONTINUOUS QUERY q ON db BACKFILL BEGIN \
+         SELECT increase(v) INTO archive.used FROM m GROUP BY time(1d) fill(hold, 3d) END",
+    );
+    let count_totals = || client.rows("db", "SELECT * FROM archive.used").len();
+    let total_count = count_totals();
+    let _warning = client.query("db", "ALTER RETENTION POLICY raw ON db DURATION 10d");
+
+    let outcomes = backfill(client, "BACKFILL CONTINUOUS QUERY q ON db");
+
+    let message = outcomes[0].1.as_str().unwrap();
+    let words: Vec<&str> = message.split(' ').collect();
+    let ["existing", "results", "from", start, "until", end, ..] = words[..] else {
+        panic!("{message}");
+    };
+    let delete = format!("DELETE FROM used WHERE time >= '{start}' AND time < '{end}'");
+    let _deleted = client.query("db", &delete);
+    assert!(count_totals() < total_count);
+    backfill(client, "BACKFILL CONTINUOUS QUERY q ON db");
+    assert_eq!(count_totals(), total_count);
 }
 
 #[test]

@@ -14,7 +14,6 @@ use super::target;
 use crate::queries::batches::build_batches;
 use crate::queries::definition::QueryDefinition;
 use crate::queries::join::can_combine_runs;
-use crate::queries::schedule::Schedule;
 use crate::queries::sources::{SourceRetention, SourceTables};
 
 /// A safety margin that is added to the target's expiry cutoff. A step rarely takes longer than this.
@@ -94,7 +93,11 @@ pub fn prepare(
         let empty_ranges =
             target::ranges_without_results(&tables, engine, schedule, times.clone())?;
         if empty_ranges.first() != Some(&times) {
-            skip_reason = Some(retained_results_message(schedule, intact_from));
+            skip_reason = Some(if schedule.hold_limit_ns() > 0 {
+                retained_totals_message(&(times.start..intact_from.min(remaining.end)))
+            } else {
+                retained_results_message(intact_from)
+            });
         }
         empty_ranges
     } else {
@@ -131,14 +134,20 @@ pub fn prepare(
     })
 }
 
-fn retained_results_message(schedule: &Schedule, intact_from: i64) -> String {
-    let reason = if schedule.hold_limit_ns() > 0 {
-        "the values that held in them may have expired; to compute them again from the remaining points"
-    } else {
-        "their source points may have expired before the retention policy was lengthened; to compute them again"
-    };
+/// Names the start too, because nothing can compute the earlier results again once they are deleted.
+fn retained_totals_message(kept: &Range<i64>) -> String {
     format!(
-        "existing results before {} were kept, because {reason}, delete them first",
+        "existing results from {} until {} were kept, because the values that held in them may have expired; they are \
+         usually better than new ones; to replace them anyway, delete only the results of that time, and backfill again",
+        rfc3339(kept.start),
+        rfc3339(kept.end)
+    )
+}
+
+fn retained_results_message(intact_from: i64) -> String {
+    format!(
+        "existing results before {} were kept, because their source points may have expired before the retention \
+         policy was lengthened; to compute them again, delete them first",
         rfc3339(intact_from)
     )
 }
