@@ -49,12 +49,14 @@ function LatePointsHint({ definition, latest }: { definition: Definition; latest
   const age = suspiciousAge(definition, latest, Date.now())
   if (age === undefined) return null
 
-  const risk = definition.condition === 'silent' ? 'takes the series for silent' : 'misses short episodes'
+  const isSilent = definition.condition === 'silent'
+  const risk = isSilent ? 'takes the series for silent' : 'misses short episodes'
+  const setting = isSilent ? 'For at least' : 'Forget after'
   return (
     <p class="note">
       The newest point is {duration(age)} old. If points always arrive that late, the alert {risk}. In that case, set
       “Offset” under “Timing” to their delay. Every message then comes that much later. If the sensor instead writes
-      only when its value changes, keep the offset, and make “Forget after” longer than its longest pause.
+      only when its value changes, keep the offset, and make “{setting}” longer than its longest pause.
     </p>
   )
 }

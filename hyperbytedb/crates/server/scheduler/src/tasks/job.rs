@@ -20,6 +20,7 @@ use services::statements::Footprint;
 use storage::{Engine, RequestedRun, ResourceId, Schema, Task, TaskDefinition};
 use task_script::{RunTimes, ScriptBuckets, TaskFeatures};
 
+use self::clock::ClockWait;
 use super::alert::AlertMemory;
 use super::buckets::TaskBuckets;
 use super::progress::{ScheduleLag, ScheduleProgress, was_clock_set_back};
@@ -57,6 +58,8 @@ pub struct TaskJob {
     /// What the clock showed in the previous planning round. While an alert waits for the clock after a start, this is
     /// the latest time that the clock is known to have shown.
     shown_ns: i64,
+    /// While an alert waits for a clock that is behind, the earliest time that this clock has shown.
+    behind_ns: Option<i64>,
     /// True if the clock was set back since the last run began.
     is_rewound: bool,
     /// The oldest run that a client has requested and that has not ended.
@@ -208,9 +211,12 @@ impl Job for TaskJob {
             // The change may have removed the cause of the failures, so a retry is due at once.
             attempts.record(RunVerdict::Advance);
         }
-        let clock_wait = waits::clock_wait(context.notifications.start_delay);
-        let awaits_clock = self.features.alerts && uptime < clock_wait;
-        self.refresh_progress(completed_ns, recorded_ns, now_ns, awaits_clock);
+        let wait_length = waits::clock_wait(context.notifications.start_delay);
+        let wait = ClockWait {
+            is_open: self.features.alerts && uptime < wait_length,
+            length_ns: waits::nanoseconds(wait_length),
+        };
+        self.refresh_progress(completed_ns, recorded_ns, now_ns, wait);
 
         self.is_failing = is_active && (has_failed || self.times.is_none());
         changed.is_some()
@@ -287,7 +293,8 @@ impl Job for TaskJob {
         let requested = self.requested.clone().filter(|request| {
             let is_ready = request.requested_ns <= round.ready_ns
                 || was_clock_set_back(request.requested_ns, round.now_ns);
-            is_ready && !(is_backing_off && self.is_unsaved)
+            // A run for the wrong time could report a series that still fires as `OK`.
+            is_ready && self.behind_ns.is_none() && !(is_backing_off && self.is_unsaved)
         });
         let requested = requested.map(|request| PlannedRun {
             scheduled_for_ns: request.scheduled_for_ns,

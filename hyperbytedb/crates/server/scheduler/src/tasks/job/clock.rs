@@ -7,17 +7,25 @@
 use super::TaskJob;
 use crate::tasks::progress::{ScheduleProgress, was_clock_set_back};
 
+/// The time after a start for which an alert waits for its clock.
+#[derive(Clone, Copy)]
+pub(super) struct ClockWait {
+    /// False once that time has passed, and for a task that is no alert.
+    pub is_open: bool,
+    pub length_ns: i64,
+}
+
 impl TaskJob {
     /// Follows the stored progress, and continues from the present if the clock was set back. `recorded_ns` is what
     /// the clock showed during the last stored run, which may have been on another node.
     ///
-    /// With `awaits_clock`, the task keeps its place. The first call without it goes back, if the clock is still behind.
+    /// While the `wait` is open, the task keeps its place. The first call after it goes back, if the clock is still behind.
     pub(super) fn refresh_progress(
         &mut self,
         completed_ns: i64,
         recorded_ns: i64,
         now_ns: i64,
-        awaits_clock: bool,
+        wait: ClockWait,
     ) {
         let times = self.times.as_ref();
         let mut progress = match self.progress {
@@ -25,7 +33,7 @@ impl TaskJob {
             _ => {
                 self.shown_ns = self.shown_ns.max(recorded_ns);
                 self.latest_started_ns = self.latest_started_ns.max(completed_ns);
-                if awaits_clock {
+                if wait.is_open {
                     // A task that has not run yet has no record, and a requested run may have left an earlier time.
                     let reached_ns = completed_ns.saturating_add(self.offset_ns.min(0));
                     self.shown_ns = self.shown_ns.max(reached_ns);
@@ -36,14 +44,18 @@ impl TaskJob {
             }
         };
 
-        if awaits_clock {
+        let earliest_ns = self.behind_ns.take().map_or(now_ns, |ns| ns.min(now_ns));
+        if wait.is_open {
             self.shown_ns = self.shown_ns.max(now_ns);
+            self.behind_ns = was_clock_set_back(self.shown_ns, now_ns).then_some(earliest_ns);
         } else {
+            // The wait only delays its runs. The clock may have jumped meanwhile, so the length of the wait bounds them.
+            let resumed_ns = earliest_ns.max(now_ns.saturating_sub(wait.length_ns));
             let earlier_ns = std::mem::replace(&mut self.shown_ns, now_ns);
             if let Some(times) = times
                 && was_clock_set_back(earlier_ns, now_ns)
             {
-                progress.rewind(now_ns.saturating_sub(self.offset_ns), times);
+                progress.rewind(resumed_ns.saturating_sub(self.offset_ns), times);
                 self.is_rewound = true;
             }
         }
@@ -77,12 +89,16 @@ mod tests {
             times: Some(RunTimes::Seconds(10)),
             ..TaskJob::default()
         };
-        rounds.map(|(now_s, awaits_clock)| {
+        rounds.map(|(now_s, is_open)| {
+            let wait = ClockWait {
+                is_open,
+                length_ns: 180 * SECOND_NS,
+            };
             job.refresh_progress(
                 COMPLETED_S * SECOND_NS,
                 recorded_ns,
                 now_s * SECOND_NS,
-                awaits_clock,
+                wait,
             );
             let next_ns = job.progress.unwrap().next_ns.unwrap();
             (next_ns / SECOND_NS, job.is_rewound)
@@ -105,12 +121,21 @@ mod tests {
     }
 
     #[test]
-    fn task_goes_back_after_the_wait_if_the_clock_is_still_behind_with_or_without_a_record() {
+    fn task_goes_back_to_the_start_of_the_wait_if_the_clock_is_still_behind_with_or_without_a_record()
+     {
         for recorded_ns in [COMPLETED_S * SECOND_NS, i64::MIN] {
             assert_eq!(
                 places(recorded_ns, [(5000, true), (5001, true), (5180, false)]),
-                [(10_010, false), (10_010, false), (5190, true)]
+                [(10_010, false), (10_010, false), (5010, true)]
             );
         }
+    }
+
+    #[test]
+    fn task_makes_up_for_no_more_than_the_wait_if_the_clock_jumps_but_stays_behind() {
+        assert_eq!(
+            places(COMPLETED_S * SECOND_NS, [(0, true), (5180, false)]),
+            [(10_010, false), (5010, true)]
+        );
     }
 }
