@@ -73,6 +73,7 @@ test('the fixes in a message become settings', () => {
   const [missing, type] = fixes(`has "--decimal , to "; use --missing 'n\\,a' or --types 'it'\\''s\\,x=y=string' to`)
   deepEqual(missing?.options, { missing: 'n\\,a' })
   deepEqual(type?.types, new Map([["it's,x=y", 'string']]))
+  deepEqual([...(fixes("use --types 'Open=string,Close=string'")[0]?.types.keys() ?? [])], ['Open', 'Close'])
   const options = (message: string): unknown[] => fixes(message).map((settings) => settings.options)
   deepEqual(options('use --decimal . or --decimal , to name it'), [{ decimal: '.' }, { decimal: ',' }])
   deepEqual(options('with --precision us or --precision ns'), [{ precision: 'u' }, { precision: 'ns' }])

@@ -28,6 +28,7 @@ const TOKEN = new RegExp(`${QUOTED.source}|--([a-z-]+)(?: (${SHELL_WORD.source}|
 
 const unquote = (word: string): string => word.replace(/^'(.*)'$/s, '$1').replaceAll("'\\''", "'")
 const unescapeItem = (item: string): string => item.replaceAll('\\,', ',')
+const splitList = (list: string): string[] => list.split(/(?<!\\),/).map(unescapeItem)
 
 function proposeOption(name: string, label: string, value: string): AdvicePart {
   const choice = OPTIONS.find((option) => option.name === name)?.choices?.[value]
@@ -43,14 +44,18 @@ function proposal(name: string, label: string, value: string): AdvicePart {
     case 'fields':
       return { text: 'Role: Field', apply: (settings) => withRoles(settings, [[item, 'field']]) }
     case 'time': {
-      const columns = value.split(/(?<!\\),/).map(unescapeItem)
+      const columns = splitList(value)
       const roles = columns.map((column): [string, Role] => [column, 'time'])
       return { text: `Time: ${columns.join(' + ')}`, apply: (settings) => withRoles(settings, roles) }
     }
     case 'types': {
-      const separator = item.lastIndexOf('=')
-      const type = item.slice(separator + 1) as FieldType
-      return { text: `Type: ${type}`, apply: (settings) => withType(settings, item.slice(0, separator), type) }
+      // A message gives all its columns the same type.
+      const type = item.slice(item.lastIndexOf('=') + 1) as FieldType
+      const columns = splitList(value).map((choice) => choice.slice(0, choice.lastIndexOf('=')))
+      return {
+        text: `Type: ${type}`,
+        apply: (settings) => columns.reduce((changed, column) => withType(changed, column, type), settings),
+      }
     }
     case 'missing':
       return {

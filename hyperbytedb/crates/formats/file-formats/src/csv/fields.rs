@@ -67,6 +67,8 @@ pub(super) struct FieldProfile {
     other_text: Option<ExampleCell>,
     /// True if one of those texts is not just a number with a sign, such as `41.5%`.
     has_free_text: bool,
+    word_count: u64,
+    other_text_count: u64,
 }
 
 impl FieldProfile {
@@ -109,9 +111,13 @@ impl FieldProfile {
             // `#DIV/0!` contains a digit, but it is a spreadsheet error and counts as a word.
             None if text.contains(char::is_numeric) && text != "#DIV/0!" => {
                 self.has_free_text = self.has_free_text || !is_number_with_sign(text);
+                self.other_text_count += 1;
                 &mut self.other_text
             }
-            None => &mut self.word,
+            None => {
+                self.word_count += 1;
+                &mut self.word
+            }
         };
         example.get_or_insert_with(|| ExampleCell::new(line, text));
     }
@@ -124,9 +130,11 @@ impl FieldProfile {
         self.word.as_ref().or(self.other_text.as_ref())
     }
 
-    /// Returns an example value if all texts with digits are numbers with a sign.
+    /// Returns an example value if all texts with digits are numbers with a sign, and they are at least half of the
+    /// texts. The others may be placeholders such as `n/a`.
     pub(super) fn number_with_sign(&self) -> Option<&ExampleCell> {
-        self.other_text.as_ref().filter(|_| !self.has_free_text)
+        let is_mostly_numbers = !self.has_free_text && self.other_text_count >= self.word_count;
+        self.other_text.as_ref().filter(|_| is_mostly_numbers)
     }
 
     /// The type that fits all values; `None` if there were none to infer it from.

@@ -45,7 +45,7 @@ pub(super) fn note(fields: &[FieldProfile]) -> Option<String> {
         .iter()
         .any(|cell| normalize_accounting(&cell.value).is_none());
     let remedy = if has_other_signs {
-        "remove the signs from the file"
+        "remove symbols such as $ and % from the file, but keep minus signs and parentheses"
     } else {
         "use --accounting"
     };
@@ -60,7 +60,7 @@ pub(super) fn note(fields: &[FieldProfile]) -> Option<String> {
     let types: Vec<&str> = types.iter().map(String::as_str).collect();
     Some(format!(
         "{noun} {}: numbers with a sign, such as {example}, are stored as text, and a field that has text rejects \
-         numbers. To store numbers, {remedy}, and drop the field first if it is already stored. If you want text, use \
+         numbers. To store numbers, {remedy}. Drop the field first if it is already stored. If you want text, use \
          --types {}",
         quoted.join(", "),
         shell_quote_list(&types)

@@ -86,7 +86,9 @@ fn advised_names(
         .collect();
 
     let names = present_names.iter().enumerate().map(|(index, present)| {
-        if kept.contains(&index) || !has_text(names_row, index) {
+        // The command line would take a list that begins with a dash for an option.
+        let is_option = index == 0 && names_row.cell(0).trim().starts_with('-');
+        if is_option || kept.contains(&index) || !has_text(names_row, index) {
             present.as_str()
         } else {
             names_row.cell(index)

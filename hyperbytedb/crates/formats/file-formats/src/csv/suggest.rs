@@ -75,6 +75,11 @@ impl SuggestedOptions {
 
         let is_unique = |key: &[usize]| count_distinct(rows, key) == rows.len();
         let repeats = |index: usize| count_distinct(rows, &[index]) * 2 <= rows.len();
+        // As tags, prices and percentages would get no note that they are not stored as numbers.
+        let is_amount = |index: usize| {
+            let profile = FieldProfile::from_sample(rows, index, options);
+            profile.number_with_sign().is_some()
+        };
         let labels: Vec<usize> = fields
             .iter()
             .copied()
@@ -83,6 +88,7 @@ impl SuggestedOptions {
         let mut tags: Vec<usize> = labels
             .iter()
             .copied()
+            .filter(|index| !is_amount(*index))
             .filter(|index| rows.len() <= FEW_ROWS || repeats(*index))
             .collect();
         key.extend(&tags);

@@ -53,6 +53,7 @@ fn other_texts_with_digits_get_no_note_on_signs() {
         &["(555) 123-4567"],
         &["2026-01-31"],
         &["$", "%"],
+        &["fine", "100%", "all good"],
     ] {
         let text = file_with_values(values);
         assert_eq!(note_with("with a sign", &text, "tags"), None, "{text}");
@@ -77,6 +78,16 @@ fn note_on_signs_names_each_column_once_and_its_options_end_it() {
         let followed = format!("{common}; {advised}");
         assert_eq!(note_with("with a sign", text, &followed), None);
     }
+}
+
+#[test]
+fn preview_suggests_no_numbers_with_a_sign_as_tags() {
+    let text = "Date,Symbol,Close,Volume\n2026-01-30,XYZ,$188.04,5\n";
+
+    let table = TablePreview::new(Box::new(text.as_bytes()), &options(""));
+
+    let suggested = table.unwrap().unwrap().suggested;
+    assert_eq!(suggested.tags, Some(vec!["Symbol".to_string()]));
 }
 
 /// The lines of a second import, with the `--columns` and `--skip-rows` that the first has advised.
