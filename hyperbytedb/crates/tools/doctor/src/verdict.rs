@@ -224,7 +224,9 @@ fn compare_json(collector: &mut DifferenceCollector, path: &str, old: &Value, ne
             }
         }
         (Value::String(old), Value::String(new))
-            if path == "version" && old.starts_with("1.") && new.starts_with("1.") => {}
+            if path == "version"
+                && old.starts_with("1.")
+                && (new.starts_with("1.") || is_v2_version(new)) => {}
         _ if old == new => {}
         _ => collector.add(Difference::new(
             DifferenceKind::Content,
