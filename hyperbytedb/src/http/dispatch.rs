@@ -188,6 +188,17 @@ impl RouteBackends {
         json(StatusCode::OK, &vars)
     }
 
+    fn ping(&self, request: &HttpRequest) -> HttpResponse {
+        let parameters = &request.parameters;
+        let version = self.versions.choose_for_ping(parameters, &request.headers);
+        ping::ping(parameters, version)
+    }
+
+    async fn ready(&self, request: &HttpRequest) -> Result<HttpResponse, HttpError> {
+        let probe = self.probe(request);
+        probe.ready(&request.parameters, &self.diagnostics).await
+    }
+
     fn probe(&self, request: &HttpRequest) -> ping::HealthProbe<'_> {
         ping::HealthProbe {
             engine: &self.engine,
@@ -342,15 +353,10 @@ impl RouteBackends {
             RouteAction::PrometheusRead => {
                 Box::pin(remote_read::handle(&self.reads, request, engine)).await
             }
-            RouteAction::Ping => {
-                let version = self.versions.choose_for_ping(parameters, &request.headers);
-                Ok(ping::ping(parameters, version))
-            }
+            RouteAction::Ping => Ok(self.ping(request)),
             RouteAction::Status => Ok(no_content()),
             RouteAction::Health => Ok(self.probe(request).health()),
-            RouteAction::Ready => {
-                Box::pin(self.probe(request).ready(parameters, &self.diagnostics)).await
-            }
+            RouteAction::Ready => Box::pin(self.ready(request)).await,
             RouteAction::Metrics => monitoring::metrics(&request.method, self.scrape.as_ref()),
             RouteAction::DebugVars => Ok(self.debug_vars()),
             RouteAction::LogLevel => monitoring::log_level(&request.method, parameters),
