@@ -45,7 +45,7 @@ const MODULES: &[(&str, Levels)] = &[
             &["compress", "error"],
             &["gzip"],
             &["request"],
-            &["retry", "target"],
+            &["retry", "target", "version"],
         ],
     ),
     (
