@@ -54,7 +54,7 @@ pub enum ReduceFunction {
     /// Follows each series by itself, so it needs a [`SeriesFollower`] in place of a [`GroupReducer`].
     Followed(FollowedFunction),
     /// The area under the curve per `unit` nanoseconds. It interpolates between buckets, so it needs an
-    /// [`Integrator`](crate::transform::Integrator) in place of a [`GroupReducer`].
+    /// `Integrator` in place of a [`GroupReducer`].
     Integral {
         unit: i64,
     },
