@@ -276,6 +276,7 @@ fn follow_manual(home: &Home, tag: &str) -> Vec<i32> {
         let output = Command::new("sh")
             .args(["-ec", &script])
             .arg(binary::hyperbytedb())
+            .current_dir(home.sandbox.path())
             .env("HOME", home.sandbox.path())
             .env("XDG_CONFIG_HOME", home.path("config"))
             .env("HYPERBYTEDB_URL", home.node.url())
