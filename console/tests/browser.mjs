@@ -20,6 +20,7 @@ const DIFFER_BY_LOGIN = [
   'only_administrators_are_offered_to_kill_queries_of_others',
   'users_are_created_given_passwords_and_dropped',
   'random_grants_match_what_the_node_allows',
+  'refused_delete_names_the_command_and_only_administrators_can_remove_readings',
 ]
 
 /** The tests of all modules in a directory. */

@@ -16,7 +16,7 @@ const FILTER_PARAMETERS = [
   { name: 'exceptPatterns', isPattern: true, isExclusion: true },
 ]
 
-function chartSource(spec: QuerySpec): ChartSource {
+export function chartSource(spec: QuerySpec): ChartSource {
   const selection = activeSelection(spec)
   if (!selection) return readTypedQuery(spec)
 

@@ -92,7 +92,7 @@ function innermostSelect(all: Token[]): { select: Token[]; around: string[] } {
 }
 
 /** A tag or field may have the name of a clause, such as `offset`. */
-const beginsClause = (token: Token, before: Token[]): boolean =>
+export const beginsClause = (token: Token, before: Token[]): boolean =>
   isWord(token, ...CLAUSES) && !isWord(before.at(-1), 'select', 'where', 'and', 'or', 'not', 'by', 'as', ',')
 
 function readSelect(spec: QuerySpec, all: Token[]): ChartSource {

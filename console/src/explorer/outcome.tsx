@@ -1,7 +1,10 @@
 import type { JSX } from 'preact'
-import { useEffect, useState } from 'preact/hooks'
+import { useEffect, useMemo, useState } from 'preact/hooks'
 import { newAlertParameters } from '../alerts/from-query'
 import type { TimeAxis } from '../chart/plot'
+import { type ChartScope, chartScope } from '../correction/chart-scope'
+import { DeleteHint } from '../correction/delete-hint'
+import { ReadingPicker } from '../correction/picker'
 import { moment } from '../format'
 import { rangeBounds, rangeText, usesVariable } from '../influxql/range'
 import { languageOf } from '../language'
@@ -103,10 +106,31 @@ function AlertLink({ spec }: { spec: QuerySpec }): JSX.Element | null {
   )
 }
 
+function RemoveButton({
+  execution,
+  onOpen,
+}: {
+  execution: Execution
+  onOpen(scope: ChartScope): void
+}): JSX.Element | null {
+  const { spec, range, run } = execution
+  const [result] = useShared(run.progress).results
+  const scope = useMemo(() => result && chartScope(spec, range, result.table), [spec, range, result])
+  if (!scope) return null
+  return (
+    <button type="button" onClick={(): void => onOpen(scope)}>
+      Remove readings…
+    </button>
+  )
+}
+
 /** The results of an execution, refreshed if the user has asked for it. */
 export function Outcome({ session, execution, refresh = '', editorText }: Props): JSX.Element {
   const { run, startedAt } = execution
   const progress = useShared(run.progress)
+  const { isAdmin } = useAccess()
+  // The dialog keeps its scope while a refresh replaces the results.
+  const [pickerScope, setPickerScope] = useState<ChartScope>()
   useShared(zone)
   const { state, error, rows } = progress
   // After a declined sign-in, each refresh would open the form again.
@@ -128,8 +152,21 @@ export function Outcome({ session, execution, refresh = '', editorText }: Props)
         run={run}
         axis={timeAxis(execution, session)}
         remark={remarks.filter(Boolean).join('; ')}
-        actions={<AlertLink spec={execution.spec} />}
+        actions={
+          <>
+            <AlertLink spec={execution.spec} />
+            {isAdmin && <RemoveButton execution={execution} onOpen={setPickerScope} />}
+          </>
+        }
       />
+      {pickerScope && (
+        <ReadingPicker
+          scope={pickerScope}
+          onChange={(): void => void session.refresh()}
+          onClose={(): void => setPickerScope(undefined)}
+        />
+      )}
+      <DeleteHint run={run} />
       <LanguageHint session={session} execution={execution} editorText={editorText} />
       {isEmpty && <EmptyResultHint spec={execution.spec} onChoose={(change): void => void session.choose(change)} />}
     </>

@@ -264,10 +264,10 @@ export class QuerySession {
     }
   }
 
-  /** Runs the shown statement again, and keeps its results on the page until the new ones are complete. */
+  /** Runs the shown statement again unless it is a change, and keeps its results until the new ones are complete. */
   async refresh(): Promise<void> {
     const { execution } = this.state.value
-    if (!execution || this.isLookingUp) return
+    if (!execution || execution.run.isConfirmed || this.isLookingUp) return
     const signal = this.supersede()
     const next = prepare(execution.spec, execution.editorText)
     signal.addEventListener('abort', () => next.run.stop())

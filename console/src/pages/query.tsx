@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { useEffect, useLayoutEffect, useMemo, useRef } from 'preact/hooks'
+import { Removals } from '../correction/removals'
 import { useDraft } from '../drafts'
 import { errorToken } from '../explorer/error-marker'
 import { LibraryButtons } from '../explorer/library-dialogs'
@@ -80,6 +81,7 @@ export function Query({ parameters }: { parameters: Record<string, string> }): J
           {languageOf(draft) === 'flux' && <TaskOffer script={draft.q ?? ''} />}
           <Problem error={state.error} />
           <EarlierChanges {...props} />
+          <Removals />
           {state.notice && <p class="note hint">{state.notice}</p>}
           {execution && (
             <Outcome session={session} execution={execution} refresh={draft.refresh} editorText={draft.q ?? ''} />

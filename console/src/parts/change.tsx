@@ -83,7 +83,7 @@ function Confirmation({ statement, action, lead, run, end }: Change) {
         </button>
         <button
           type="button"
-          class={/^(Drop|Delete|Kill|Overwrite|Run)/.test(action) ? 'danger' : 'primary'}
+          class={/^(Drop|Delete|Kill|Overwrite|Remove|Run)/.test(action) ? 'danger' : 'primary'}
           disabled={isRunning}
           onClick={confirm}
         >

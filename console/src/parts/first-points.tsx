@@ -3,9 +3,7 @@ import { link } from '../route'
 import { useSession } from '../server/access'
 import { nodeUrl } from '../server/request'
 import { Command } from './command'
-
-/** A text as one word of a shell. */
-const word = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
+import { word } from '../shell'
 
 /** How to send the first point: to this database, or to a new one if the node has none. */
 export function FirstPoints({ database }: { database?: string }): JSX.Element {

@@ -1,0 +1,161 @@
+// Removing readings from a chart, the undo, and the command for a DELETE by value.
+import { deepEqual, equal } from 'node:assert/strict'
+import { assertAccessible } from '../accessibility.mjs'
+import { button, field, quote, submit } from '../admin.mjs'
+import { go, isAnswered } from '../browser.mjs'
+import { DB, editor, eventually, nanoseconds, tableRows, withExplorer, write } from '../exploring.mjs'
+import { HOSTILE } from '../node.mjs'
+import { withConsole } from '../session.mjs'
+
+const MINUTE_MS = 60_000
+const ROOM = HOSTILE.replace(/[ =]/g, '\\$&')
+const NOW = Date.now()
+
+/** The last digits are beyond what a number of JavaScript keeps. */
+const minutesAgo = (minutes) => BigInt(nanoseconds(NOW - minutes * MINUTE_MS)) + 123_457n
+
+const picker = (page) => page.getByRole('dialog', { name: 'Remove readings' })
+const notice = (page, text) => page.getByRole('region', { name: 'Removal' }).filter({ hasText: text })
+const tick = (page, value) => picker(page).getByRole('rowheader').getByText(value, { exact: true }).click()
+const listedValues = (page) => picker(page).getByRole('rowheader').allTextContents()
+
+const get = (node, path, parameters) =>
+  fetch(`${node.url}${path}?${new URLSearchParams({ db: DB, ...parameters })}`, { headers: node.headers })
+
+/** All points of a policy as sorted lines. Exports ignore mappings, and keep all digits. */
+async function stored(node, rp = 'autogen') {
+  const text = await (await get(node, '/api/v1/export', { rp, lponly: 'true' })).text()
+  return text.trim().split('\n').sort()
+}
+
+/** Of the two tests that remove readings, only the first one must be warned of the rollback. */
+async function review(page, node) {
+  const { has_raised_format } = await (await get(node, '/api/v1/correct')).json()
+  await button(page, 'Review…').click()
+  const lead = await page.getByText('and so do roll-ups').textContent()
+  equal(lead.includes('cannot roll back'), !has_raised_format)
+}
+
+async function openPicker(page, query) {
+  await go(page, 'query', { db: DB, range: '6h', ...query })
+  await eventually(() => editor(page).inputValue(), query.q)
+  await button(page, 'Remove readings…').click()
+}
+
+async function undo(page, action) {
+  await button(page, 'Undo').click()
+  await submit(page, action)
+}
+
+export function spikes_are_removed_from_a_chart_and_restored_with_all_their_digits(browser, node) {
+  const good = Array.from(
+    { length: 300 },
+    (_, index) => `air,room=hall n=${20 + (index % 3)}i ${minutesAgo(index + 1)}`,
+  )
+  const spikes = [
+    `air,room=${ROOM} n=9007199254740993i,t=1.5 ${minutesAgo(100)}`,
+    `air n=85i ${minutesAgo(100)}`,
+    `air,room=hall n=84i ${minutesAgo(50) + 1n}`,
+    `air,room=hall n=83i ${minutesAgo(50) + 2n}`,
+  ]
+  const notCharted = [`air,room=oven n=250i ${minutesAgo(5)}`, `air,room=hall n=99i ${minutesAgo(999)}`]
+  const fill = () => write(node, [...good, ...spikes, ...notCharted])
+
+  return withExplorer(browser, node, fill, async (page) => {
+    const highest = async () => (await tableRows(page)).map((row) => row.at(-1))
+    await openPicker(page, { q: "SELECT max(n) FROM air WHERE $time AND room != 'oven' GROUP BY time(9999d)" })
+    const values = ['9007199254740993i', '85i', '84i', '83i']
+    await eventually(async () => (await listedValues(page)).slice(0, 5), [...values, '22i'])
+    for (const value of values) await tick(page, value)
+    await assertAccessible(page, 'remove-readings')
+
+    await write(node, [`air,room=hall n=24i ${minutesAgo(50) + 1n}`])
+    await node.send(
+      `/query?${new URLSearchParams({ db: DB })}`,
+      new URLSearchParams({ q: `DELETE FROM air WHERE time = ${minutesAgo(50) + 2n}` }),
+    )
+    await review(page, node)
+    await assertAccessible(page, 'remove-readings-review')
+    await submit(page, 'Remove 4 readings')
+    await notice(page, /Removed 2 readings.*1 reading that somebody has overwritten.*1 .* no longer had/).waitFor()
+    await eventually(highest, ['24'])
+    await assertAccessible(page, 'remove-readings-done')
+
+    const others = [...good, ...notCharted, `air,room=hall n=24i ${minutesAgo(50) + 1n}`]
+    deepEqual(await stored(node), [...others, `air,room=${ROOM} t=1.5 ${minutesAgo(100)}`].sort())
+
+    await write(node, [`air n=23i ${minutesAgo(100)}`])
+    await undo(page, 'Restore 2 readings')
+    await notice(page, /Restored 1 reading.*Skipped 1 reading that somebody has overwritten/).waitFor()
+    await eventually(highest, ['9007199254740993'])
+    deepEqual(await stored(node), [...others, spikes[0], `air n=23i ${minutesAgo(100)}`].sort())
+    equal(await button(page, 'Undo').count(), 0)
+  })
+}
+
+export function removal_follows_the_charts_mapping_and_can_be_undone_after_a_lost_response(browser, node) {
+  const points = [`air t=20 ${minutesAgo(2)}`, `air t=85 ${minutesAgo(1)}`]
+  const fill = async () => {
+    await write(node, points)
+    await write(node, points, 'rollup')
+    const [{ bucketID }] = (await (await get(node, '/api/v2/dbrps', { rp: 'rollup' })).json()).content
+    await node.send('/api/v2/dbrps', JSON.stringify({ bucketID, database: DB, retention_policy: 'autogen' }))
+  }
+
+  return withExplorer(browser, node, fill, async (page) => {
+    const range = 'range(start: v.timeRangeStart)'
+    const q = `from(bucket: ${quote(DB)}) |> ${range} |> filter(fn: (r) => r._measurement == "air")`
+    await openPicker(page, { lang: 'flux', q })
+    await picker(page).getByText('because a mapping leads that name').waitFor()
+    await submit(page, 'Close')
+
+    await openPicker(page, { q: 'SELECT t FROM air WHERE $time' })
+    await picker(page).getByText(`${DB}/rollup`).waitFor()
+    await field(picker(page), 'List').selectOption('oldest')
+    await eventually(() => listedValues(page), ['20.0', '85.0'])
+    await tick(page, '85.0')
+
+    const isStep = (url) => url.pathname.endsWith('/correct') && !url.searchParams.has('lookup')
+    const loseResponse = async (route) => {
+      await route.fetch()
+      await route.abort()
+    }
+    await page.route(isStep, loseResponse, { times: 1 })
+    await review(page, node)
+    await submit(page, 'Remove 1 reading')
+    await notice(page, 'It is not known whether the node has removed 1 reading').waitFor()
+    deepEqual([await stored(node), await stored(node, 'rollup')], [points, points.slice(0, 1)])
+
+    await go(page, 'schema')
+    await page.goBack()
+    await undo(page, 'Restore 1 reading')
+    await notice(page, 'Restored 1 reading').waitFor()
+    deepEqual([await stored(node), await stored(node, 'rollup')], [points, points])
+  })
+}
+
+export function refused_delete_names_the_command_and_only_administrators_can_remove_readings(browser, node) {
+  const fill = () => write(node, [`air t=20 ${minutesAgo(2)}`, `air t=85 ${minutesAgo(1)}`])
+
+  return withExplorer(browser, node, fill, async (page) => {
+    await editor(page).fill("DELETE FROM air WHERE t = 85 AND room = ''")
+    await button(page, 'Run').click()
+    await submit(page, 'Run')
+    const user = node.user && ` --user '${node.user}'`
+    const statement = "'DELETE FROM air WHERE t = 85 AND room = '\\'''\\'''"
+    const command = `hyperbytedb correct --url '${node.url}'${user} --db '${DB}' ${statement}`
+    equal(await page.locator('.command code').textContent(), command)
+    await assertAccessible(page, 'delete-by-value')
+    if (!node.user) return
+
+    const account = { user: 'owner', password: 'secret' }
+    await node.query(`CREATE USER owner WITH PASSWORD 'secret'; GRANT ALL ON ${quote(DB)} TO owner`)
+    const seesNoButton = async (ownersPage) => {
+      await go(ownersPage, 'query', { db: DB, q: 'SELECT t FROM air' })
+      await isAnswered(ownersPage)
+      await button(ownersPage, 'Download CSV').waitFor()
+      equal(await button(ownersPage, 'Remove readings…').count(), 0)
+    }
+    await withConsole(browser, node, seesNoButton, { account }).finally(() => node.query('DROP USER owner'))
+  })
+}
