@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { Command } from '../parts/command'
 import type { Run } from '../result/run'
 import { useSession } from '../server/access'
-import { nodeUrl } from '../server/request'
+import { clientUrl } from '../server/request'
 import { useShared } from '../shared'
 import { correctCommand, refusedDelete } from './command'
 
@@ -13,7 +13,7 @@ export function DeleteHint({ run }: { run: Run }): JSX.Element | null {
   const statement = run.isConfirmed && refusedDelete(run.text, errors)
   if (!statement) return null
 
-  const options = { url: nodeUrl().replace(/\/$/, ''), user: admin ? user : null, db: run.target.database }
+  const options = { url: clientUrl(), user: admin ? user : null, db: run.target.database }
   return (
     <div class="below">
       <p>An administrator can delete by value with the following command. It only shows what would change:</p>

@@ -35,7 +35,10 @@ async function findMapping(names: Names, signal: AbortSignal): Promise<Mapping> 
 }
 
 async function ownNames({ bucketID }: Mapping, signal: AbortSignal): Promise<Names> {
-  return splitBucket((await json<{ name: string }>(`api/v2/buckets/${bucketID}`, { signal })).name)
+  // Without this header, only a request with a token can name a bucket by its id.
+  const headers = { 'X-Hyperbytedb-V2-Buckets': '1' }
+  const { name } = await json<{ name: string }>(`api/v2/buckets/${bucketID}`, { headers, signal })
+  return splitBucket(name)
 }
 
 /** Throws an error for the user if no reading of this chart can be removed. */

@@ -119,5 +119,6 @@ function columnsFor(table: ChartTable, ticked: Reading[], onTick: (ticked: Readi
     { name: 'Value', cell: checkbox },
     { name: 'Time', cell: ({ time }) => timeText(time, zone.value) },
   ]
-  return table.tag_keys.length ? [...columns, { name: 'Tags', cell: ({ series }) => tagsText(series) }] : columns
+  const tags: Column<Reading> = { name: 'Tags', kind: 'long', cell: ({ series }) => tagsText(series) }
+  return table.tag_keys.length ? [...columns, tags] : columns
 }

@@ -49,8 +49,10 @@ function RemovalNotice({ removal }: { removal: Removal }): JSX.Element {
   }
   return (
     <section class="removal" aria-label="Removal">
+      <p role="status">{text}</p>
+      <Problem error={error} />
       <div class="tools">
-        <span role="status">{text}</span>
+        {canUndo && <span class="note">You can undo this until you dismiss it, reload the page or sign out.</span>}
         <div class="tools actions">
           {canRepeat && (
             <button type="button" onClick={(): void => void removal.remove()}>
@@ -67,8 +69,6 @@ function RemovalNotice({ removal }: { removal: Removal }): JSX.Element {
           </button>
         </div>
       </div>
-      <Problem error={error} />
-      {canUndo && <p class="note">You can undo this until you dismiss it, reload the page or sign out.</p>}
     </section>
   )
 }

@@ -75,7 +75,9 @@ function Confirmation({ statement, action, lead, run, end }: Change) {
   return (
     <Modal title={`${action}?`} onClose={() => end(false)}>
       <p class="change-lead">{lead}</p>
-      <pre class="statement">{statement}</pre>
+      <pre class="statement" tabIndex={0}>
+        {statement}
+      </pre>
       <Problem error={error} />
       <footer>
         <button type="button" autofocus onClick={() => end(false)}>

@@ -42,16 +42,26 @@ async function openPicker(page, query) {
   await button(page, 'Remove readings…').click()
 }
 
+/** Clicks within the page, which is much faster than a hundred real clicks. */
+async function tickAll(page) {
+  await picker(page).getByRole('region', { name: 'Readings' }).waitFor()
+  await picker(page)
+    .locator('input')
+    .evaluateAll(async (boxes) => {
+      for (const box of boxes) {
+        box.click()
+        await new Promise((resolve) => setTimeout(resolve))
+      }
+    })
+}
+
 async function undo(page, action) {
   await button(page, 'Undo').click()
   await submit(page, action)
 }
 
 export function spikes_are_removed_from_a_chart_and_restored_with_all_their_digits(browser, node) {
-  const good = Array.from(
-    { length: 300 },
-    (_, index) => `air,room=hall n=${20 + (index % 3)}i ${minutesAgo(index + 1)}`,
-  )
+  const good = [10, 70, 130, 190].map((minutes) => `air,room=hall n=22i ${minutesAgo(minutes)}`)
   const spikes = [
     `air,room=${ROOM} n=9007199254740993i,t=1.5 ${minutesAgo(100)}`,
     `air n=85i ${minutesAgo(100)}`,
@@ -62,8 +72,8 @@ export function spikes_are_removed_from_a_chart_and_restored_with_all_their_digi
   const fill = () => write(node, [...good, ...spikes, ...notCharted])
 
   return withExplorer(browser, node, fill, async (page) => {
-    const highest = async () => (await tableRows(page)).map((row) => row.at(-1))
-    await openPicker(page, { q: "SELECT max(n) FROM air WHERE $time AND room != 'oven' GROUP BY time(9999d)" })
+    const spikesInResult = async () => (await tableRows(page)).map((row) => row.at(-1)).filter((n) => n > 30)
+    await openPicker(page, { q: "SELECT max(n) FROM air WHERE $time AND room != 'oven' GROUP BY time(1m) fill(none)" })
     const values = ['9007199254740993i', '85i', '84i', '83i']
     await eventually(async () => (await listedValues(page)).slice(0, 5), [...values, '22i'])
     for (const value of values) await tick(page, value)
@@ -78,7 +88,7 @@ export function spikes_are_removed_from_a_chart_and_restored_with_all_their_digi
     await assertAccessible(page, 'remove-readings-review')
     await submit(page, 'Remove 4 readings')
     await notice(page, /Removed 2 readings.*1 reading that somebody has overwritten.*1 .* no longer had/).waitFor()
-    await eventually(highest, ['24'])
+    await eventually(spikesInResult, [])
     await assertAccessible(page, 'remove-readings-done')
 
     const others = [...good, ...notCharted, `air,room=hall n=24i ${minutesAgo(50) + 1n}`]
@@ -87,14 +97,16 @@ export function spikes_are_removed_from_a_chart_and_restored_with_all_their_digi
     await write(node, [`air n=23i ${minutesAgo(100)}`])
     await undo(page, 'Restore 2 readings')
     await notice(page, /Restored 1 reading.*Skipped 1 reading that somebody has overwritten/).waitFor()
-    await eventually(highest, ['9007199254740993'])
+    await eventually(spikesInResult, ['9007199254740993'])
     deepEqual(await stored(node), [...others, spikes[0], `air n=23i ${minutesAgo(100)}`].sort())
     equal(await button(page, 'Undo').count(), 0)
   })
 }
 
 export function removal_follows_the_charts_mapping_and_can_be_undone_after_a_lost_response(browser, node) {
-  const points = [`air t=20 ${minutesAgo(2)}`, `air t=85 ${minutesAgo(1)}`]
+  const pointsFrom = (minutes, length) => Array.from({ length }, (_, index) => `air t=0 ${minutesAgo(minutes + index)}`)
+  const [newest, recent, old] = [pointsFrom(1, 5), pointsFrom(10, 10), pointsFrom(200, 90)]
+  const points = [...newest, ...recent, ...old].sort()
   const fill = async () => {
     await write(node, points)
     await write(node, points, 'rollup')
@@ -112,8 +124,9 @@ export function removal_follows_the_charts_mapping_and_can_be_undone_after_a_los
     await openPicker(page, { q: 'SELECT t FROM air WHERE $time' })
     await picker(page).getByText(`${DB}/rollup`).waitFor()
     await field(picker(page), 'List').selectOption('oldest')
-    await eventually(() => listedValues(page), ['20.0', '85.0'])
-    await tick(page, '85.0')
+    await tickAll(page)
+    await field(picker(page), 'List').selectOption('newest')
+    await eventually(() => picker(page).locator('input:disabled').count(), newest.length)
 
     const isStep = (url) => url.pathname.endsWith('/correct') && !url.searchParams.has('lookup')
     const loseResponse = async (route) => {
@@ -122,15 +135,16 @@ export function removal_follows_the_charts_mapping_and_can_be_undone_after_a_los
     }
     await page.route(isStep, loseResponse, { times: 1 })
     await review(page, node)
-    await submit(page, 'Remove 1 reading')
-    await notice(page, 'It is not known whether the node has removed 1 reading').waitFor()
-    deepEqual([await stored(node), await stored(node, 'rollup')], [points, points.slice(0, 1)])
+    await submit(page, 'Remove 100 readings')
+    await notice(page, 'It is not known whether the node has removed 100 readings').waitFor()
+    deepEqual([await stored(node), await stored(node, 'rollup')], [points, newest.sort()])
 
     await go(page, 'schema')
     await page.goBack()
-    await undo(page, 'Restore 1 reading')
-    await notice(page, 'Restored 1 reading').waitFor()
-    deepEqual([await stored(node), await stored(node, 'rollup')], [points, points])
+    await node.query(`ALTER RETENTION POLICY rollup ON ${quote(DB)} DURATION 3h SHARD DURATION 1h`)
+    await undo(page, 'Restore 100 readings')
+    await notice(page, /Restored 10 readings.*Skipped 90 readings that the retention policy/).waitFor()
+    deepEqual([await stored(node), await stored(node, 'rollup')], [points, [...newest, ...recent].sort()])
   })
 }
 
