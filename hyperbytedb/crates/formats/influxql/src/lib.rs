@@ -51,8 +51,8 @@ pub use lexer::Position;
 pub use normalise::{normalise, redact_passwords};
 pub use params::{ParamValue, Params};
 pub use parser::{
-    MAX_SUBQUERY_DEPTH, ParseError, parse_expr, parse_query, parse_query_with_params,
-    parse_statement,
+    Assignment, CorrectionStatement, MAX_SUBQUERY_DEPTH, ParseError, parse_correction, parse_expr,
+    parse_query, parse_query_with_params, parse_statement,
 };
 pub use period::Period;
 pub use quote::{ident_needs_quotes, quote_ident, quote_string};

@@ -15,7 +15,7 @@ impl Parser<'_> {
     }
 
     /// `[FROM …] [WHERE …]`, at least one of them. With `allow_policy`, measurements may name their retention policy.
-    fn parse_delete_series(&mut self, allow_policy: bool) -> Result<DeleteSeries> {
+    pub(super) fn parse_delete_series(&mut self, allow_policy: bool) -> Result<DeleteSeries> {
         let lexeme = self.next_significant();
         let sources = if lexeme.token == Token::Word(Keyword::From) {
             self.parse_sources(false)?
@@ -34,7 +34,7 @@ impl Parser<'_> {
 
 /// Rejects sources that name a database, because both statements apply to the request's database. A source may name a
 /// retention policy only with `allow_policy`.
-fn check_unqualified(sources: &[Source], allow_policy: bool) -> Result<()> {
+pub(super) fn check_unqualified(sources: &[Source], allow_policy: bool) -> Result<()> {
     let mut message = None;
     for source in sources {
         let Source::Measurement(measurement) = source else {

@@ -123,12 +123,17 @@ impl Parser<'_> {
         }
     }
 
-    /// `name`, `a.b.name`, `name::type`.
     fn parse_reference(&mut self) -> Result<Expr> {
+        let (name, cast) = self.parse_name_and_cast()?;
+        Ok(Expr::VarRef { name, cast })
+    }
+
+    /// `name`, `a.b.name`, `name::type`.
+    pub(super) fn parse_name_and_cast(&mut self) -> Result<(String, Option<DataType>)> {
         let name = self.parse_segments()?.join(".");
         if self.next().token != Token::DoubleColon {
             self.put_back();
-            return Ok(Expr::VarRef { name, cast: None });
+            return Ok((name, None));
         }
         let lexeme = self.next();
         let cast = match lexeme.token {
@@ -152,10 +157,7 @@ impl Parser<'_> {
                 return Err(ParseError::unexpected(&lexeme, &expected));
             }
         };
-        Ok(Expr::VarRef {
-            name,
-            cast: Some(cast),
-        })
+        Ok((name, Some(cast)))
     }
 
     /// Parses the arguments of a call after its opening parenthesis.

@@ -7,6 +7,7 @@
 mod alter;
 mod clause;
 mod continuous_query;
+mod correction;
 mod delete;
 mod error;
 mod expression;
@@ -21,6 +22,7 @@ mod user;
 mod tests;
 
 use continuous_query::BACKFILL;
+pub use correction::{Assignment, CorrectionStatement, parse_correction};
 pub use error::ParseError;
 
 use crate::ast::{Expr, Query, Statement};

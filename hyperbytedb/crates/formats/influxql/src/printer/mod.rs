@@ -9,6 +9,8 @@ mod show;
 mod statement;
 
 #[cfg(test)]
+mod correction_tests;
+#[cfg(test)]
 mod statement_strategy;
 #[cfg(test)]
 mod strategy;

@@ -51,7 +51,7 @@ fn float() -> impl Strategy<Value = f64> {
     ]
 }
 
-fn data_type() -> impl Strategy<Value = DataType> {
+pub(super) fn data_type() -> impl Strategy<Value = DataType> {
     prop::sample::select(vec![
         DataType::Float,
         DataType::Integer,
@@ -119,7 +119,7 @@ fn binary(op: BinaryOp, lhs: Expr, rhs: Expr) -> Expr {
 }
 
 /// An expression that is valid in a select list.
-fn field_expr() -> impl Strategy<Value = Expr> {
+pub(super) fn field_expr() -> impl Strategy<Value = Expr> {
     leaf().prop_recursive(4, 24, 3, |inner| {
         let argument = prop_oneof![4 => inner.clone(), 1 => regex().prop_map(Expr::Regex)];
         prop_oneof![
