@@ -1,5 +1,5 @@
 //! Parses and dispatches the command line of `hyperbytedb`. The commands themselves are in the crates [`commands`],
-//! [`import`] and [`migrate`].
+//! [`correct`], [`import`] and [`migrate`].
 
 mod aliases;
 mod config_source;
@@ -78,6 +78,7 @@ enum Command {
     Files(files::FilesCommand),
     Import(import::ImportCommand),
     Write(import::WriteCommand),
+    Correct(correct::CorrectCommand),
     Migrate(migrate::MigrateCommand),
     MigrateVolume(influxdb_volume::MigrateVolumeCommand),
     Shadow(migrate::ShadowCommand),
@@ -242,6 +243,7 @@ fn run_subcommand() -> ExitCode {
         Some(Command::Files(files)) => return files::run(files),
         Some(Command::Import(import)) => return import::run(import),
         Some(Command::Write(command)) => return import::run(&command.clone().into()),
+        Some(Command::Correct(command)) => return correct::run(command),
         Some(Command::Migrate(migrate)) => return migrate::run(migrate),
         Some(Command::Shadow(shadow)) => return migrate::run_shadow(shadow),
         Some(Command::Doctor(doctor)) => return doctor::run(doctor),

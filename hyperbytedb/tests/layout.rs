@@ -91,7 +91,7 @@ const FOLDERS: [&str; 6] = ["formats", "base", "storage", "query", "server", "to
 const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
 
 /// Each library crate with the other libraries that it may use. The subcommand libraries (`client`, `import`,
-/// `migrate`, `commands`) and the server's libraries do not use each other.
+/// `correct`, `migrate`, `commands`) and the server's libraries do not use each other.
 #[rustfmt::skip]
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("flux", &["flux-syntax", "holt-winters", "points", "re2-syntax", "time-zones"]),
@@ -105,17 +105,18 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("s3", &[]),
     ("time-zones", &[]),
     ("influxql", &["re2-syntax", "time-zones"]),
+    ("correction-protocol", &["points"]),
     ("file-store", &["s3"]),
     ("doctor", &["flux", "flux-syntax", "influxql", "re2-syntax"]),
     ("file-formats", &["points", "time-zones"]),
     ("listener-formats", &["points"]),
-    ("storage", &["ownership", "points"]),
+    ("storage", &["correction-protocol", "ownership", "points"]),
     ("query", &["holt-winters", "influxql", "points", "re2-syntax", "storage", "time-zones"]),
     ("flux-reader", &["flux", "query", "storage"]),
     ("config", &["http-common", "influxql", "listener-formats", "points"]),
     ("storage-settings", &["config", "s3", "storage"]),
     ("export-protocol", &["points"]),
-    ("export-formats", &["export-protocol", "influxql", "points", "storage"]),
+    ("export-formats", &["correction-protocol", "export-protocol", "influxql", "points", "storage"]),
     ("api-types", &["storage"]),
     ("migration-protocol", &["influxql", "points", "storage"]),
     ("iceberg", &["export-protocol", "file-store", "ownership"]),
@@ -147,6 +148,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "services", "sql", "storage", "storage-settings",
     ]),
     ("client", &["config", "http-common", "influxql"]),
+    ("correct", &["client", "correction-protocol", "influxql", "points", "re2-syntax"]),
     ("import", &["client", "export-protocol", "file-formats", "influxql", "points"]),
     ("migrate", &[
         "client", "flux-syntax", "influxdb-files", "influxql", "migration-protocol", "points", "storage", "task-script",

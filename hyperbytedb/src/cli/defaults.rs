@@ -57,6 +57,14 @@ pub(super) fn find(
         }
     }
 
+    // The file of a correction names its node. An address that is merely set for other commands must not replace that.
+    let names_node = config.is_some()
+        || source(matches, "url") == Some(ValueSource::CommandLine)
+        || source(matches, "unix_socket").is_some();
+    if matches.subcommand_name() == Some("correct") && names_node {
+        defaults.push(("is_node_named", true.to_string()));
+    }
+
     if config.is_some()
         && io::stderr().is_terminal()
         && let Some(url) = node_from_environment(matches)

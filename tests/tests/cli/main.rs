@@ -13,6 +13,7 @@ mod broken_export;
 mod certificates;
 mod commands;
 mod convert;
+mod correct;
 mod doctor;
 mod export_destinations;
 mod first_start;

@@ -42,7 +42,7 @@ const START_SERVERS: &str = r#"
 /// Each subcommand that connects, with the rest of a command line that succeeds only if the node has accepted it.
 /// Only `shadow status` and `shadow unsubscribe` ask nobody but InfluxDB. `migrate plan` goes on after a refusal, with a note.
 #[rustfmt::skip]
-const SUBCOMMANDS: [(&str, &str); 30] = [
+const SUBCOMMANDS: [(&str, &str); 31] = [
     ("login", "--url https://localhost:8086 --ca ca.pem --user admin --password-file <(echo secret)"),
     ("health", ""),
     ("query", "'CREATE DATABASE d'"),
@@ -50,6 +50,7 @@ const SUBCOMMANDS: [(&str, &str); 30] = [
     ("import", "--db d points"),
     ("sql", "--db d 'SELECT v FROM m'"),
     ("export", "--db d"),
+    ("correct", "--db d 'DELETE FROM m WHERE v = 1'"),
     ("compact", "--db d"),
     ("files", "--db d --measurement m --format json"),
     ("backup", "--to backups --db d"),

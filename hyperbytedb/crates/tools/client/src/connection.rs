@@ -4,7 +4,7 @@ mod credentials;
 mod streaming;
 mod tls;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -283,11 +283,24 @@ impl HttpSession {
     /// When the response is incomplete, or `on_chunk` fails.
     pub fn read_body(
         &mut self,
+        body: Incoming,
+        on_chunk: &mut dyn FnMut(&[u8]) -> std::io::Result<()>,
+    ) -> Result<(), ConnectionError> {
+        self.read_body_within(body, READ_TIMEOUT, on_chunk)
+    }
+
+    /// As [`HttpSession::read_body`], but waits at most `time_limit` for each chunk.
+    ///
+    /// # Errors
+    /// When the response is incomplete, or `on_chunk` fails.
+    pub fn read_body_within(
+        &mut self,
         mut body: Incoming,
+        time_limit: Duration,
         on_chunk: &mut dyn FnMut(&[u8]) -> std::io::Result<()>,
     ) -> Result<(), ConnectionError> {
         loop {
-            let next = async { timeout(READ_TIMEOUT, body.frame()).await };
+            let next = async { timeout(time_limit, body.frame()).await };
             let frame = match self.runtime.block_on(next) {
                 Ok(None) => return Ok(()),
                 Ok(Some(frame)) => frame.map_err(|error| self.unreachable_error(error))?,
@@ -326,8 +339,15 @@ impl HttpSession {
         if (200..300).contains(&response.status) {
             return Ok(response.body);
         }
-        let body = self.read_to_end(response.body)?;
-        Err(self.rejection_error(response.status, &error_message(&body)))
+        Err(self.read_rejection(response))
+    }
+
+    /// The error for a response with a failure status, with the node's message.
+    pub fn read_rejection(&mut self, response: HttpResponse) -> ConnectionError {
+        match self.read_to_end(response.body) {
+            Ok(body) => self.rejection_error(response.status, &error_message(&body)),
+            Err(error) => error,
+        }
     }
 }
 
@@ -469,6 +489,11 @@ impl Connection {
     pub fn with_unix_socket(mut self, path: Option<PathBuf>) -> Self {
         self.unix_socket = path;
         self
+    }
+
+    #[must_use]
+    pub fn unix_socket(&self) -> Option<&Path> {
+        self.unix_socket.as_deref()
     }
 
     /// Turns the check of the server's identity off or on.

@@ -10,6 +10,8 @@ use super::output::{format_bytes, warn};
 const BAR_TEMPLATE: &str =
     "{bar:30} {bytes} of {total_bytes}, {binary_bytes_per_sec}{msg}, {eta} left";
 const SPINNER_TEMPLATE: &str = "{spinner} {bytes}, {binary_bytes_per_sec}{msg}";
+const POINTS_BAR_TEMPLATE: &str = "{msg} {bar:30} {human_pos} of {human_len} points, {eta} left";
+const POINTS_SPINNER_TEMPLATE: &str = "{spinner} {msg} {human_pos} points";
 /// The interval between two lines if there is no terminal.
 const PRINT_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -81,5 +83,40 @@ impl ProgressDisplay {
 impl Drop for ProgressDisplay {
     fn drop(&mut self) {
         self.bar.finish_and_clear();
+    }
+}
+
+/// Counts points on a terminal, and prints nothing elsewhere. It is cleared on drop.
+pub struct PointProgress(ProgressBar);
+
+impl PointProgress {
+    /// `activity` is a word such as "reading", and `total` is the number of points, if known.
+    #[must_use]
+    pub fn new(activity: &'static str, total: Option<u64>) -> Self {
+        let progress = Self(ProgressBar::no_length());
+        progress.restart(activity, total);
+        progress
+    }
+
+    /// Begins to count the points of another activity.
+    pub fn restart(&self, activity: &'static str, total: Option<u64>) {
+        let template = total.map_or(POINTS_SPINNER_TEMPLATE, |_| POINTS_BAR_TEMPLATE);
+        let style = ProgressStyle::with_template(template);
+        self.0
+            .set_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()));
+
+        self.0.set_message(activity);
+        self.0.set_length(total.unwrap_or(0));
+        self.0.reset();
+    }
+
+    pub fn add(&self, count: u64) {
+        self.0.inc(count);
+    }
+}
+
+impl Drop for PointProgress {
+    fn drop(&mut self) {
+        self.0.finish_and_clear();
     }
 }

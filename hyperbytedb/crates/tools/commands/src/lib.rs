@@ -1,4 +1,4 @@
-//! The subcommands that operate a node, one module each. `import` and `migrate` have crates of their own.
+//! The subcommands that operate a node, one module each. `import`, `migrate` and `correct` have crates of their own.
 
 pub mod backup;
 pub mod chart;
@@ -7,6 +7,7 @@ pub mod cluster;
 pub mod compact;
 pub mod convert;
 mod csv_records;
+mod delete_hint;
 pub mod demo;
 pub mod doctor;
 pub mod export;

@@ -17,6 +17,7 @@ use influxql::parse_query;
 use serde_json::Value;
 
 use super::chart::{ChartLine, MAX_CHART_LINES, draw};
+use super::delete_hint::delete_hint;
 use super::flux::{FluxClient, FluxFormat};
 use super::formulas::{protect_cell, protect_line};
 use super::shell::{Shell, ShellFormat, ShellSettings, TimePrecision, run_prompt};
@@ -77,7 +78,10 @@ pub fn run(command: &QueryCommand) -> ExitCode {
     }
     match execute(command) {
         Ok(None) => ExitCode::SUCCESS,
-        Ok(Some(error)) => fail(&error),
+        Ok(Some(error)) => match delete_hint(&error) {
+            Some(hint) => fail(&format!("{error}\n{hint}")),
+            None => fail(&error),
+        },
         Err(error) => report_outcome(Err::<(), _>(error)),
     }
 }

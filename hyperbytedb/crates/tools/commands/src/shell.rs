@@ -33,6 +33,7 @@ use self::printer::ResultPrinter;
 pub(crate) use self::prompt::run_prompt;
 use self::response::{QueryResponse, ResponseReader};
 pub(crate) use self::settings::{ShellFormat, ShellSettings, TimePrecision};
+use crate::delete_hint::delete_hint;
 use crate::query::QUERY_TIMEOUT;
 use crate::wrong_language::language_hint;
 
@@ -202,7 +203,7 @@ impl Shell {
         written?;
         if self.is_interactive
             && let Some(message) = &first_error
-            && let Some(hint) = language_hint(text, message)
+            && let Some(hint) = language_hint(text, message).or(delete_hint(message))
         {
             warn(hint);
         }

@@ -1,0 +1,172 @@
+//! Why a correction is refused or stops.
+
+use std::io;
+use std::path::PathBuf;
+
+use client::connection::ConnectionError;
+use correction_protocol::TombstoneCount;
+use influxql::{ConditionError, ParseError};
+use points::FieldType;
+
+pub type Result<T, E = CorrectError> = std::result::Result<T, E>;
+
+#[derive(Debug, thiserror::Error)]
+pub enum CorrectError {
+    #[error(transparent)]
+    Connection(#[from] ConnectionError),
+    #[error(transparent)]
+    Statement(#[from] StatementError),
+    #[error("{point}: {cause}")]
+    Point { point: String, cause: PointError },
+    #[error("{}: {cause}", path.display())]
+    File { path: PathBuf, cause: FileError },
+    #[error(
+        "cannot keep the moved points in a temporary file: {0}; set TMPDIR to a directory that has room for them"
+    )]
+    Spill(#[source] io::Error),
+    #[error(
+        "the node at {url} has no database {database}; name the right ones with --url and --db"
+    )]
+    NoDatabase { url: String, database: String },
+    #[error("{0} cannot correct data; upgrade it to the version of this program")]
+    OldNode(String),
+    #[error("the node cannot make a correction now: {0}")]
+    Obstacle(String),
+    #[error(
+        "{what} would leave more than {} tombstones or {} spans, which are the node's records of removed values; \
+         correct fewer series or a shorter time at once, and run `hyperbytedb compact --wait` in between",
+        TombstoneCount::MAX_PER_CORRECTION.tombstones,
+        TombstoneCount::MAX_PER_CORRECTION.spans
+    )]
+    TooManyTombstones { what: &'static str },
+    #[error(
+        "the node has no room for the tombstones of this correction until it has purged those of earlier ones; \
+         run `hyperbytedb compact --wait`, and try again"
+    )]
+    NoRoom,
+}
+
+/// A fault of the statement, whatever the points are.
+#[derive(Debug, thiserror::Error)]
+pub enum StatementError {
+    #[error("error parsing the statement: {0}")]
+    Syntax(#[from] ParseError),
+    #[error(transparent)]
+    Time(#[from] ConditionError),
+    #[error("the database has no retention policy {0}")]
+    UnknownPolicy(String),
+    #[error("the database has no measurement {0}; SHOW MEASUREMENTS lists the names")]
+    UnknownMeasurement(String),
+    #[error(
+        "no measurement of the statement has a tag or a field {0}; check the name, and put a string in single quotes"
+    )]
+    UnknownKey(String),
+    #[error(
+        "no measurement of the statement has a tag or a field {0}; check the name, or write {0}::field or {0}::tag \
+         for a new key"
+    )]
+    UnknownTarget(String),
+    #[error("{key} is both a tag and a field of {measurement}; write {key}::field or {key}::tag")]
+    AmbiguousKey { key: String, measurement: String },
+    #[error("{0} has a type after its name, but only ::field and ::tag can stand there")]
+    Cast(String),
+    #[error("{0} is assigned twice")]
+    AssignedTwice(String),
+    #[error("the time of a point cannot be changed")]
+    AssignedTime,
+    #[error("a point needs a measurement, so _name cannot be NULL")]
+    RemovedName,
+    #[error("{0} is no condition; compare it with a value")]
+    NoCondition(String),
+    #[error("a condition cannot divide, as {0} does; multiply its other side instead")]
+    DividingCondition(String),
+    #[error(
+        "{0} orders strings or booleans, which a condition can only compare with =, !=, =~ and !~"
+    )]
+    Unordered(String),
+    #[error("{0} computes with something that is no number")]
+    NoNumber(String),
+    #[error(
+        "{0} cannot be used here; an expression has keys, numbers, strings, booleans, +, -, *, /, abs() and round()"
+    )]
+    Unsupported(String),
+    #[error("the statement is nested too deeply; write it with fewer parentheses and operators")]
+    TooDeep,
+    #[error("the regular expression /{pattern}/ cannot be used: {reason}")]
+    Regex { pattern: String, reason: String },
+}
+
+/// Why the statement cannot be applied to one point.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PointError {
+    #[error("a result is too large; exclude such points with WHERE")]
+    Overflow,
+    #[error("the statement divides by zero; exclude such points with WHERE")]
+    DivisionByZero,
+    #[error(
+        "the condition orders strings or booleans, which it can only compare with =, !=, =~ and !~"
+    )]
+    Unordered,
+    #[error(
+        "{value} does not fit the {field_type} field {field}; change the expression, for example with round(), or \
+         first change the field's type with ALTER MEASUREMENT"
+    )]
+    WrongType {
+        value: String,
+        field: String,
+        field_type: FieldType,
+    },
+    #[error("a tag or a measurement needs a string in single quotes, and not {0}")]
+    NoString(String),
+    #[error("its measurement has no key {0}; write {0}::field or {0}::tag for a new key")]
+    NewKey(String),
+    #[error("the result cannot be stored: {0}")]
+    Unwritable(String),
+    #[error(
+        "the moved value {moved} of {key} meets the value {present}; choose between them with `--on-conflict keep` \
+         or `--on-conflict overwrite`"
+    )]
+    Conflict {
+        key: String,
+        moved: String,
+        present: String,
+    },
+    #[error(
+        "the values that must change together are more than the node takes in one step; exclude such points with WHERE"
+    )]
+    TooLarge,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("this is not a regular file, so it cannot keep the old values")]
+    NotRegular,
+    #[error("another `hyperbytedb correct` is using this file; wait until that has ended")]
+    Locked,
+    #[error("this is not the file of a correction")]
+    Foreign,
+    #[error(
+        "the file has format {0}, which this program cannot read; use the version that has written it"
+    )]
+    Format(u32),
+    #[error("the file is damaged or cut short at byte {0}; use an intact copy of it")]
+    Damaged(u64),
+    #[error("the file belongs to another correction, {0}; choose another file")]
+    OtherCorrection(String),
+    #[error(
+        "this correction is finished, and is not made a second time; to make it again all the same, choose another file"
+    )]
+    Finished,
+    #[error(
+        "an undo has been run with this file; to make the correction again, choose another file"
+    )]
+    UndoBegun,
+    #[error("this correction has already been undone")]
+    Undone,
+    #[error(
+        "the database {database} on {url} is not the one that this file belongs to; name the right one with --url and --db"
+    )]
+    OtherDatabase { database: String, url: String },
+}

@@ -1,0 +1,329 @@
+//! The requests to the node.
+
+use std::io;
+use std::rc::Rc;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use chrono::{DateTime, SecondsFormat};
+use client::connection::{
+    Connection, ConnectionError, HttpResponse, HttpSession, encode_parameter,
+};
+use client::output::{escape_line, warn};
+use correction_protocol::{
+    DatabaseDescription, PointsLine, Series, SeriesPoints, Step, StepReport,
+};
+use hyper::Method;
+use influxql::{TIME_MAX, TIME_MIN, quote_ident};
+use points::TimeSpan;
+use serde::de::DeserializeOwned;
+
+use crate::batch::Policy;
+use crate::error::{CorrectError, Result};
+use crate::point::{Fields, Point};
+use crate::statement::TagFilter;
+
+/// For how long a request that has failed is sent again.
+const RETRY_PERIOD: Duration = Duration::from_secs(60);
+/// The time for all attempts together. The manual promises an end within a minute and a half.
+const TIME_LIMIT: Duration = Duration::from_secs(85);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The first attempt also fails if the node has just closed an idle connection, which is not worth a message.
+const FAILURES_BEFORE_NOTICE: u32 = 2;
+/// A filter only saves time, and a proxy may refuse a long URL.
+const MAX_FILTER_BYTES: usize = 3000;
+const MAX_LINE_BYTES: usize = 256 << 20;
+
+/// Takes consecutive points of one series.
+type OnPoints<'a> = dyn FnMut(&Rc<Series>, Vec<Point>) -> Result<()> + 'a;
+
+/// The points to read from one table. The node may send more series than the filter accepts.
+pub struct Selection<'a> {
+    pub policy: &'a str,
+    pub measurement: &'a str,
+    pub span: TimeSpan,
+    pub filter: Option<TagFilter>,
+}
+
+/// One database of a node.
+pub struct Node {
+    session: HttpSession,
+    database: String,
+    /// Until then, silence more likely means a wrong address than a restart.
+    has_answered: bool,
+}
+
+impl Node {
+    pub fn new(connection: &Connection, database: &str) -> Result<Self> {
+        Ok(Self {
+            session: connection.session()?,
+            database: database.to_string(),
+            has_answered: false,
+        })
+    }
+
+    pub fn describe(&mut self) -> Result<DatabaseDescription> {
+        let path = format!("/api/v1/correct?db={}", encode_parameter(&self.database));
+        let response = self.send(&Method::GET, &path, &Bytes::new())?;
+
+        if !matches!(response.status, 404 | 405) {
+            return Ok(self.read_json(response, "the description of a database")?);
+        }
+
+        let url = self.session.connection().redacted_url();
+        Err(match self.session.read_rejection(response) {
+            ConnectionError::Rejected(message) if message.contains("database not found") => {
+                CorrectError::NoDatabase {
+                    url,
+                    database: quote_ident(&self.database),
+                }
+            }
+            ConnectionError::Rejected(_) => CorrectError::OldNode(url),
+            other => other.into(),
+        })
+    }
+
+    /// Runs a step, after a flush if `flushes` is true. Returns `None` if the node wants smaller steps.
+    pub fn run_step(
+        &mut self,
+        policy: &Policy,
+        step: &Step,
+        flushes: bool,
+    ) -> Result<Option<StepReport>> {
+        let mut path = format!(
+            "/api/v1/correct?db={}&rp={}&id={}",
+            encode_parameter(&self.database),
+            encode_parameter(&policy.name),
+            encode_parameter(&policy.id)
+        );
+        if flushes {
+            path.push_str("&flush=true");
+        }
+        let body = serde_json::to_vec(step).expect("a step has only strings and numbers");
+
+        let response = self.send(&Method::POST, &path, &body.into())?;
+        if response.status == 413 && step.changes.len() > 1 {
+            return Ok(None);
+        }
+
+        let expected = "the report of a step";
+        let report: StepReport = self.read_json(response, expected)?;
+        let is_unknown = |index: &usize| *index >= step.changes.len();
+        if report.skipped.iter().chain(&report.expired).any(is_unknown) {
+            return Err(self
+                .session
+                .connection()
+                .unexpected_response_error(expected)
+                .into());
+        }
+        Ok(Some(report))
+    }
+
+    pub fn read_points(
+        &mut self,
+        selection: &Selection<'_>,
+        on_points: &mut OnPoints<'_>,
+    ) -> Result<()> {
+        let path = export_path(&self.database, selection);
+        let response = self.send(&Method::GET, &path, &Bytes::new())?;
+        let body = self.session.check_status(response)?;
+
+        let connection = self.session.connection().clone();
+        let mut reader = PointsReader::new(&connection, selection.measurement);
+        let mut failure = None;
+        let outcome = self
+            .session
+            .read_body_within(body, TIME_LIMIT, &mut |bytes| {
+                reader.feed(bytes, on_points).map_err(|error| {
+                    failure = Some(error);
+                    io::ErrorKind::Other.into()
+                })
+            });
+
+        if let Some(error) = failure {
+            return Err(error);
+        }
+        outcome?;
+        if !reader.has_ended {
+            return Err(connection
+                .unreachable_error("its list of points has broken off")
+                .into());
+        }
+        Ok(())
+    }
+
+    fn read_json<T: DeserializeOwned>(
+        &mut self,
+        response: HttpResponse,
+        expected: &str,
+    ) -> Result<T, ConnectionError> {
+        let body = self.session.check_status(response)?;
+        let bytes = self.session.read_to_end(body)?;
+        serde_json::from_slice(&bytes).map_err(|_| {
+            self.session
+                .connection()
+                .unexpected_response_error(expected)
+        })
+    }
+
+    /// Repeats a request while the node, or a proxy in front of it, is unavailable. All requests are safe to repeat.
+    fn send(
+        &mut self,
+        method: &Method,
+        path: &str,
+        body: &Bytes,
+    ) -> Result<HttpResponse, ConnectionError> {
+        let started_at = Instant::now();
+        let mut failures = 0;
+        loop {
+            let time_left = TIME_LIMIT.saturating_sub(started_at.elapsed());
+            let response = self.session.send(
+                method.clone(),
+                path,
+                "application/json",
+                body.clone(),
+                time_left,
+            );
+            self.has_answered |= response.is_ok();
+
+            let error = match response {
+                Ok(response) if matches!(response.status, 429 | 502..=504) => {
+                    self.session.read_rejection(response)
+                }
+                Err(error @ ConnectionError::Unreachable { .. }) if self.has_answered => error,
+                other => return other,
+            };
+            if started_at.elapsed() >= RETRY_PERIOD {
+                return Err(error);
+            }
+
+            failures += 1;
+            if failures == FAILURES_BEFORE_NOTICE {
+                warn(&escape_line(&format!(
+                    "{error}; trying again for up to a minute"
+                )));
+            }
+            sleep(RETRY_PAUSE);
+        }
+    }
+}
+
+pub fn rfc3339(time: i64) -> String {
+    DateTime::from_timestamp_nanos(time).to_rfc3339_opts(SecondsFormat::AutoSi, true)
+}
+
+fn export_path(database: &str, selection: &Selection<'_>) -> String {
+    let mut path = format!(
+        "/api/v1/export?format=points&db={}&rp={}&measurement={}",
+        encode_parameter(database),
+        encode_parameter(selection.policy),
+        encode_parameter(selection.measurement)
+    );
+
+    for (name, time) in [
+        ("start", selection.span.first),
+        ("end", selection.span.last),
+    ] {
+        if TIME_MIN < time && time < TIME_MAX {
+            path.push_str(&format!("&{name}={}", encode_parameter(&rfc3339(time))));
+        }
+    }
+
+    if let Some(filter) = &selection.filter {
+        let json = serde_json::to_string(filter).expect("a filter has only strings");
+        let encoded = encode_parameter(&json);
+        if encoded.len() <= MAX_FILTER_BYTES {
+            path.push_str(&format!("&tags={encoded}"));
+        }
+    }
+    path
+}
+
+/// Turns the lines of an export into points.
+struct PointsReader<'a> {
+    connection: &'a Connection,
+    line: Vec<u8>,
+    series: Rc<Series>,
+    position: u64,
+    has_ended: bool,
+}
+
+impl<'a> PointsReader<'a> {
+    fn new(connection: &'a Connection, measurement: &str) -> Self {
+        Self {
+            connection,
+            line: Vec::new(),
+            series: Rc::new(Series {
+                measurement: measurement.to_string(),
+                ..Series::default()
+            }),
+            position: 0,
+            has_ended: false,
+        }
+    }
+
+    fn unexpected(&self) -> CorrectError {
+        self.connection
+            .unexpected_response_error("a list of points")
+            .into()
+    }
+
+    fn feed(&mut self, bytes: &[u8], on_points: &mut OnPoints<'_>) -> Result<()> {
+        for piece in bytes.split_inclusive(|&byte| byte == b'\n') {
+            self.line.extend_from_slice(piece);
+            if self.line.len() > MAX_LINE_BYTES {
+                return Err(self.unexpected());
+            }
+            if !piece.ends_with(b"\n") {
+                continue;
+            }
+
+            match serde_json::from_slice(&self.line).map_err(|_| self.unexpected())? {
+                PointsLine::Points(columns) => {
+                    let points = self.split_into_points(columns)?;
+                    on_points(&self.series, points)?;
+                }
+                PointsLine::End {} => self.has_ended = true,
+                PointsLine::Error(message) => return Err(ConnectionError::Rejected(message).into()),
+            }
+            self.line.clear();
+        }
+        Ok(())
+    }
+
+    fn split_into_points(&mut self, columns: SeriesPoints) -> Result<Vec<Point>> {
+        if columns.tags != self.series.tags {
+            self.series = Rc::new(Series {
+                measurement: self.series.measurement.clone(),
+                tags: columns.tags,
+            });
+        }
+
+        let mut points: Vec<Point> = columns
+            .times
+            .iter()
+            .zip(self.position..)
+            .map(|(time, position)| Point {
+                time: time.0,
+                position,
+                fields: Fields::new(),
+            })
+            .collect();
+        self.position += points.len() as u64;
+
+        for (name, contents) in columns.fields {
+            if contents.len() != points.len() {
+                return Err(self.unexpected());
+            }
+
+            let name = Rc::<str>::from(name);
+            for (point, content) in points.iter_mut().zip(contents) {
+                point
+                    .fields
+                    .extend(content.map(|content| (name.clone(), content)));
+            }
+        }
+        Ok(points)
+    }
+}

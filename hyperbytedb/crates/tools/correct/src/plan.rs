@@ -1,0 +1,106 @@
+//! Reads the points that a statement selects, and turns them into batches. Nothing here changes the node.
+
+mod edit;
+mod moves;
+mod packer;
+mod spill;
+mod summary;
+mod tombstones;
+
+use client::progress::PointProgress;
+
+use self::edit::PointEdit;
+use self::moves::Moves;
+use self::packer::Packer;
+pub use self::summary::{Extent, SeriesSummary, Summary, TableExtent};
+use crate::batch::{Batch, Policy};
+use crate::error::{CorrectError, Result};
+use crate::node::{Node, Selection};
+use crate::point::point_name;
+use crate::statement::{OnConflict, PolicyRules, SeriesRule, TableRule, Verdict};
+
+/// Passes all batches of a correction to `on_batch`.
+///
+/// # Errors
+/// When a point has no valid result, a limit is exceeded, or the node or `on_batch` fails.
+pub fn plan(
+    node: &mut Node,
+    policies: &[PolicyRules<'_>],
+    on_conflict: Option<OnConflict>,
+    on_batch: &mut dyn FnMut(&Batch) -> Result<()>,
+) -> Result<Summary> {
+    let progress = PointProgress::new("reading", None);
+    let mut summary = Summary::default();
+
+    for rules in policies {
+        summary.extent.moves_values |= rules.tables.iter().any(TableRule::moves_values);
+
+        let policy = Policy {
+            name: rules.policy.name.clone(),
+            id: rules.policy.id.clone(),
+        };
+        let mut packer = Packer::new(policy, &mut summary, &mut *on_batch);
+
+        // The changes of a move are known only when all its sources and targets have been read.
+        let changes_series = rules.tables.iter().any(TableRule::changes_series);
+        let mut moves = changes_series.then(|| Moves::new(rules.policy, on_conflict));
+        for table in &rules.tables {
+            read_table(
+                node,
+                &rules.policy.name,
+                table,
+                moves.as_mut(),
+                &mut packer,
+                &progress,
+            )?;
+        }
+        if let Some(mut moves) = moves {
+            moves.read_targets(node, &progress)?;
+            moves.resolve(&mut packer, &progress)?;
+        }
+        packer.finish_batch()?;
+    }
+    Ok(summary)
+}
+
+fn read_table<'a>(
+    node: &mut Node,
+    policy: &str,
+    table: &'a TableRule,
+    mut moves: Option<&mut Moves<'a>>,
+    packer: &mut Packer<'_>,
+    progress: &PointProgress,
+) -> Result<()> {
+    let selection = Selection {
+        policy,
+        measurement: &table.measurement,
+        span: table.span,
+        filter: table.tag_filter(),
+    };
+
+    node.read_points(&selection, &mut |series, points| {
+        progress.add(points.len() as u64);
+
+        let mut rule = SeriesRule::new(table, series.clone());
+        for point in points {
+            let verdict = rule.apply(&point).map_err(|cause| CorrectError::Point {
+                point: point_name(policy, series, point.time),
+                cause,
+            })?;
+
+            match (verdict, &mut moves) {
+                (Verdict::NotSelected, _) => {}
+                (Verdict::LacksOperand, _) => packer.summary.points_lacking_operand += 1,
+                (Verdict::Unchanged, _) => packer.summary.unchanged_points += 1,
+                (Verdict::Corrected(corrected), Some(moves)) => {
+                    moves.add(&rule, &point, &corrected.series)?;
+                }
+                (Verdict::Corrected(corrected), None) => {
+                    let time = point.time;
+                    packer.add(time, &[PointEdit::of_selected(&rule, point, corrected)])?;
+                }
+            }
+        }
+        Ok(())
+    })
+}

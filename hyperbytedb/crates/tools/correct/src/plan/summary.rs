@@ -1,0 +1,134 @@
+//! What a plan amounts to, for the preview and for the consequences that the command prints.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::BuildHasher;
+use std::rc::Rc;
+
+use correction_protocol::{Content, Series, TombstoneCount};
+use foldhash::HashSet;
+use foldhash::quality::FixedState;
+use points::{FieldType, TimeSpan};
+use serde::{Deserialize, Serialize};
+
+use super::edit::PointEdit;
+use crate::batch::{Change, Policy};
+use crate::point::Fields;
+
+const DESCRIBED_SERIES: usize = 20;
+
+#[derive(Default)]
+pub struct Summary {
+    pub extent: Extent,
+    /// The selected points that change.
+    pub points: u64,
+    pub points_lacking_operand: u64,
+    pub unchanged_points: u64,
+    pub conflicts: u64,
+    pub tombstones: TombstoneCount,
+    pub undo_tombstones: TombstoneCount,
+    /// The first of the series whose points change.
+    pub described: Vec<SeriesSummary>,
+    /// All of them, as hashes, since there may be millions.
+    series: HashSet<u64>,
+}
+
+/// The part of a summary that the file keeps.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Extent {
+    /// The policies in which something changes.
+    pub policies: Vec<Policy>,
+    /// By policy and measurement, for both the sources and the targets of moves.
+    pub tables: BTreeMap<String, BTreeMap<String, TableExtent>>,
+    /// Whether values are removed because they have replacements, even if those existed before.
+    pub moves_values: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct TableExtent {
+    pub span: TimeSpan,
+    /// The fields that change.
+    pub fields: BTreeSet<String>,
+    /// The types that the correction writes to them. Only the preview needs these.
+    #[serde(skip)]
+    pub written: BTreeSet<(Rc<str>, FieldType)>,
+}
+
+pub struct SeriesSummary {
+    pub policy: String,
+    pub series: Rc<Series>,
+    pub points: u64,
+    pub span: TimeSpan,
+    /// The fields of the first point, and what becomes of it.
+    pub first_fields: Fields,
+    pub first_target: Rc<Series>,
+    pub first_result: Fields,
+}
+
+impl Summary {
+    pub fn series_count(&self) -> usize {
+        self.series.len()
+    }
+
+    pub(super) fn add(&mut self, policy: &Policy, change: &Change, edits: &[PointEdit]) {
+        self.points += change.points;
+        self.extent.add(policy, change);
+
+        let span = TimeSpan::new(change.time, change.time);
+        for edit in edits {
+            self.conflicts += edit.conflicts;
+            let Some(corrected) = &edit.corrected else {
+                continue;
+            };
+
+            let hash = FixedState::default().hash_one((&policy.name, &edit.series));
+            if self.series.insert(hash) && self.described.len() < DESCRIBED_SERIES {
+                self.described.push(SeriesSummary {
+                    policy: policy.name.clone(),
+                    series: edit.series.clone(),
+                    points: 0,
+                    span,
+                    first_fields: edit.before.clone(),
+                    first_target: corrected.series.clone(),
+                    first_result: corrected.fields.clone(),
+                });
+            }
+
+            let described = self
+                .described
+                .iter_mut()
+                .rfind(|one| one.series == edit.series && one.policy == policy.name);
+            if let Some(described) = described {
+                described.points += 1;
+                described.span = described.span.hull(span);
+            }
+        }
+    }
+}
+
+impl Extent {
+    fn add(&mut self, policy: &Policy, change: &Change) {
+        if !self.policies.contains(policy) {
+            self.policies.push(policy.clone());
+        }
+
+        let span = TimeSpan::new(change.time, change.time);
+        let tables = self.tables.entry(policy.name.clone()).or_default();
+        for value in change.values.iter().filter(|value| value.pass().is_some()) {
+            let table = tables
+                .entry(value.series.measurement.clone())
+                .or_insert_with(|| TableExtent {
+                    span,
+                    fields: BTreeSet::new(),
+                    written: BTreeSet::new(),
+                });
+
+            table.span = table.span.hull(span);
+            if !table.fields.contains(value.field.as_ref()) {
+                table.fields.insert(value.field.to_string());
+            }
+            if let Some(field_type) = value.new.as_ref().map(Content::field_type) {
+                table.written.insert((value.field.clone(), field_type));
+            }
+        }
+    }
+}

@@ -1,0 +1,214 @@
+//! The preview, and the consequences of a correction, as lines of text.
+
+use client::output::{escape_line, format_count, format_time, print};
+use correction_protocol::{Content, DatabaseDescription, FieldDescription, PolicyDescription};
+use influxql::quote_ident;
+
+use crate::batch::Pass;
+use crate::plan::{Extent, SeriesSummary, Summary, TableExtent};
+use crate::point::{series_name, shorten};
+use crate::statement::OnConflict;
+
+const SHOWN_FIELDS: usize = 5;
+const ROLL_UPS_HEADING: &str =
+    "Roll-ups stay as they are. Once the points have changed, these statements compute them again:";
+
+/// Names can contain line breaks, which must not begin a line that looks like a statement to run.
+pub fn print_lines(lines: &[String]) {
+    for line in lines {
+        print(&format!("{}\n", escape_line(line)));
+    }
+}
+
+pub fn preview(summary: &Summary, is_delete: bool, on_conflict: Option<OnConflict>) -> Vec<String> {
+    let mut lines = vec![format!(
+        "The statement {} {} in {} series.",
+        if is_delete { "removes" } else { "changes" },
+        format_count(summary.points, "point"),
+        summary.series_count()
+    )];
+
+    for described in &summary.described {
+        lines.push(String::new());
+        lines.extend(describe_series(described));
+    }
+    let other_series = summary.series_count() - summary.described.len();
+    if other_series > 0 {
+        lines.extend([String::new(), format!("… and {other_series} more series")]);
+    }
+    lines.push(String::new());
+
+    let loser = match on_conflict {
+        Some(OnConflict::Overwrite) => "Values that a moved one overwrites",
+        _ => "Moved values that are discarded, because they meet a different one",
+    };
+    for (subject, count) in [
+        (
+            "Selected points that are already as the statement wants them",
+            summary.unchanged_points,
+        ),
+        (
+            "Selected points that stay, because they lack an operand or it is no number",
+            summary.points_lacking_operand,
+        ),
+        (loser, summary.conflicts),
+    ] {
+        if count > 0 {
+            lines.push(format!("{subject}: {count}"));
+        }
+    }
+    lines
+}
+
+fn describe_series(summary: &SeriesSummary) -> Vec<String> {
+    let first = format_time(summary.span.first);
+    let times = match summary.points {
+        1 => format!("1 point at {first}"),
+        count => format!(
+            "{count} points from {first} to {}",
+            format_time(summary.span.last)
+        ),
+    };
+    let mut lines = vec![
+        format!("{} in {}", series_name(&summary.series), summary.policy),
+        format!("    {times}"),
+    ];
+
+    let old = &summary.first_fields;
+    let new = &summary.first_result;
+    let mut effects = Vec::new();
+    if summary.first_target != summary.series && !new.is_empty() {
+        effects.push(format!("moves to {}", series_name(&summary.first_target)));
+    }
+
+    let show = |content: &Content| shorten(&content.to_string());
+    let added = new.keys().filter(|field| !old.contains_key(*field));
+    for field in old.keys().chain(added) {
+        let name = shorten(field);
+        match (old.get(field), new.get(field)) {
+            (Some(old), None) => effects.push(format!("loses {name}={}", show(old))),
+            (None, Some(new)) => effects.push(format!("gets {name}={}", show(new))),
+            (Some(old), Some(new)) if old != new => {
+                effects.push(format!(
+                    "changes {name} from {} to {}",
+                    show(old),
+                    show(new)
+                ));
+            }
+            _ => {}
+        }
+    }
+    if effects.len() > SHOWN_FIELDS {
+        effects.truncate(SHOWN_FIELDS);
+        effects.push("…".to_string());
+    }
+
+    let subject = if summary.points == 1 {
+        "it"
+    } else {
+        "the first"
+    };
+    lines.push(format!("    {subject} {}", effects.join(", ")));
+    lines
+}
+
+/// What the user should know before a correction or an undo that makes these passes.
+pub fn consequences(
+    description: &DatabaseDescription,
+    extent: &Extent,
+    passes: &[Pass],
+) -> Vec<String> {
+    let removes = passes.contains(&Pass::Remove);
+    let touches = |has: fn(&PolicyDescription) -> bool| {
+        let is_touched = |policy: &&PolicyDescription| extent.tables.contains_key(&policy.name);
+        description.policies.iter().filter(is_touched).any(has)
+    };
+
+    let mut notes = Vec::new();
+    if !description.has_raised_format && description.is_clustered && !passes.is_empty() {
+        notes.push(
+            "After its first correction, a cluster cannot be rolled back to a release without corrections, not even \
+             after an undo."
+                .to_string(),
+        );
+    } else if !description.has_raised_format && removes {
+        notes.push(
+            "The first removal raises the catalog's format. The node then cannot be rolled back to a release without \
+             corrections, not even after an undo."
+                .to_string(),
+        );
+    }
+    if touches(|policy| policy.has_subscriptions) {
+        notes.push(
+            "Subscriptions receive nothing of this, so their servers stay as they are.".to_string(),
+        );
+    }
+    if removes && touches(|policy| policy.has_streams) {
+        notes.push("Replication streams pass on new values, but no removals.".to_string());
+    }
+
+    for policy in &description.policies {
+        for table in &policy.tables {
+            let changed = extent
+                .tables
+                .get(&policy.name)
+                .and_then(|tables| tables.get(&table.measurement));
+            if let Some(changed) = changed {
+                let field_notes = table
+                    .fields
+                    .iter()
+                    .filter_map(|field| field_note(&table.measurement, field, changed));
+                for note in field_notes {
+                    if !notes.contains(&note) {
+                        notes.push(note);
+                    }
+                }
+            }
+        }
+    }
+    notes.iter().map(|note| format!("Note: {note}")).collect()
+}
+
+fn field_note(
+    measurement: &str,
+    field: &FieldDescription,
+    changed: &TableExtent,
+) -> Option<String> {
+    if !changed.fields.contains(&field.name) {
+        return None;
+    }
+
+    let name = format!(
+        "{} of {}",
+        quote_ident(&field.name),
+        quote_ident(measurement)
+    );
+    if field.is_declared {
+        return Some(format!(
+            "ALTER FIELD has set the type of {name}. A move or an undo carries only the cast values, and not those that \
+             were written."
+        ));
+    }
+
+    let (_, new_type) = changed.written.iter().find(|(written, field_type)| {
+        **written == *field.name
+            && !field.types.is_empty()
+            && !field.types.contains(&field_type.to_string())
+    })?;
+    Some(format!(
+        "The field {name} gets {new_type} values beside its {} ones, and a query reads only one type. ALTER FIELD gives \
+         all values the same type.",
+        field.types.join(" and ")
+    ))
+}
+
+/// The statements stand alone on their lines, so that a script can run them.
+pub fn roll_ups(backfills: Vec<String>) -> Vec<String> {
+    if backfills.is_empty() {
+        return backfills;
+    }
+
+    let mut lines = vec![ROLL_UPS_HEADING.to_string()];
+    lines.extend(backfills);
+    lines
+}

@@ -1,0 +1,193 @@
+//! What a statement makes of one point. Nothing in this module does I/O.
+//!
+//! A key may be a tag in one measurement and a field in another, so the statement becomes one [`TableRule`] for each table.
+
+mod assignment;
+mod condition;
+mod number;
+mod rule;
+mod schema;
+mod term;
+
+use std::rc::Rc;
+
+use correction_protocol::{DatabaseDescription, PolicyDescription};
+use influxql::ast::{DataType, Expr, Measurement, MeasurementName, Source};
+use influxql::{CorrectionStatement, quote_ident};
+use regex::Regex;
+
+pub use self::assignment::OnConflict;
+pub use self::condition::TagFilter;
+use self::condition::compile_regex;
+pub use self::rule::{Corrected, SeriesRule, TableRule, Verdict};
+use self::schema::Schema;
+use self::term::{Binder, is_measurement_key};
+use crate::error::StatementError;
+
+/// The rules for those tables of one retention policy in which the statement may select a point.
+pub struct PolicyRules<'a> {
+    pub policy: &'a PolicyDescription,
+    pub tables: Vec<TableRule>,
+}
+
+/// Resolves the names of a statement. `now` is in nanoseconds.
+///
+/// # Errors
+/// When a name is unknown or ambiguous, or an expression is not allowed.
+pub fn bind<'a>(
+    statement: &CorrectionStatement,
+    description: &'a DatabaseDescription,
+    on_conflict: Option<OnConflict>,
+    now: i64,
+) -> Result<Vec<PolicyRules<'a>>, StatementError> {
+    let patterns = source_patterns(statement, description)?;
+    let is_selected = |policy: &PolicyDescription, measurement: &str| {
+        patterns.is_empty() || patterns.iter().any(|one| one.matches(policy, measurement))
+    };
+    let schema = Rc::new(Schema::new(description));
+
+    let mut measurements = Vec::new();
+    let mut policies = Vec::new();
+    for policy in &description.policies {
+        let mut tables = Vec::new();
+        for table in &policy.tables {
+            if !is_selected(policy, &table.measurement) {
+                continue;
+            }
+
+            let binder = Binder {
+                schema: &schema,
+                measurement: &table.measurement,
+                now,
+            };
+            measurements.push(table.measurement.as_str());
+            tables.push(TableRule::new(
+                statement,
+                &binder,
+                &policy.name,
+                on_conflict,
+            )?);
+        }
+
+        tables.retain(|table| !table.span.is_empty());
+        policies.push(PolicyRules { policy, tables });
+    }
+
+    check_keys(statement, &schema, &measurements)?;
+    Ok(policies)
+}
+
+/// An item of `FROM`.
+pub struct SourcePattern {
+    policy: Option<String>,
+    name: NamePattern,
+}
+
+enum NamePattern {
+    Exact(String),
+    Regex(Regex),
+}
+
+impl SourcePattern {
+    /// # Errors
+    /// When its regular expression is too large.
+    pub fn new(measurement: &Measurement) -> Result<Self, StatementError> {
+        let name = match &measurement.name {
+            MeasurementName::Name(name) => NamePattern::Exact(name.clone()),
+            MeasurementName::Regex(pattern) => NamePattern::Regex(compile_regex(pattern)?),
+            MeasurementName::BackReference => {
+                return Err(StatementError::Unsupported(measurement.to_string()));
+            }
+        };
+        Ok(Self {
+            policy: measurement.retention_policy.clone(),
+            name,
+        })
+    }
+
+    pub fn matches_name(&self, measurement: &str) -> bool {
+        match &self.name {
+            NamePattern::Exact(name) => name == measurement,
+            NamePattern::Regex(regex) => regex.is_match(measurement),
+        }
+    }
+
+    fn matches(&self, policy: &PolicyDescription, measurement: &str) -> bool {
+        self.policy.as_ref().is_none_or(|name| *name == policy.name)
+            && self.matches_name(measurement)
+    }
+}
+
+fn source_patterns(
+    statement: &CorrectionStatement,
+    description: &DatabaseDescription,
+) -> Result<Vec<SourcePattern>, StatementError> {
+    let mut patterns = Vec::new();
+    for source in &statement.sources {
+        let Source::Measurement(measurement) = source else {
+            return Err(StatementError::Unsupported(source.to_string()));
+        };
+        if let Some(name) = &measurement.retention_policy
+            && !description.policies.iter().any(|one| one.name == *name)
+        {
+            return Err(StatementError::UnknownPolicy(quote_ident(name)));
+        }
+
+        let pattern = SourcePattern::new(measurement)?;
+        let has_table = |policy: &PolicyDescription| {
+            policy
+                .tables
+                .iter()
+                .any(|table| pattern.matches(policy, &table.measurement))
+        };
+        if !description.policies.iter().any(has_table) {
+            return Err(StatementError::UnknownMeasurement(measurement.to_string()));
+        }
+        patterns.push(pattern);
+    }
+    Ok(patterns)
+}
+
+/// Refuses a key that none of the measurements has, because it is most likely misspelt.
+fn check_keys(
+    statement: &CorrectionStatement,
+    schema: &Schema,
+    measurements: &[&str],
+) -> Result<(), StatementError> {
+    let is_known = |name: &str, cast: Option<DataType>| {
+        is_measurement_key(name, cast)
+            || measurements
+                .iter()
+                .any(|measurement| schema.has_key(measurement, name, cast))
+    };
+
+    let mut read_keys = Vec::new();
+    for assignment in &statement.assignments {
+        if assignment.value.is_none() {
+            read_keys.push((&assignment.name, assignment.cast));
+        } else if assignment.cast.is_none() && !is_known(&assignment.name, None) {
+            return Err(StatementError::UnknownTarget(quote_ident(&assignment.name)));
+        }
+    }
+
+    let values = statement.assignments.iter().flat_map(|one| &one.value);
+    for expression in values.chain(&statement.condition) {
+        expression.walk(&mut |part| {
+            if let Expr::VarRef { name, cast } = part
+                && !part.is_time()
+            {
+                read_keys.push((name, *cast));
+            }
+        });
+    }
+
+    match read_keys.iter().find(|(name, cast)| !is_known(name, *cast)) {
+        Some(&(name, cast)) => {
+            let name = name.clone();
+            Err(StatementError::UnknownKey(
+                Expr::VarRef { name, cast }.to_string(),
+            ))
+        }
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,287 @@
+//! Applies a statement to the points of one table.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use correction_protocol::Series;
+use influxql::{CorrectionStatement, quote_ident};
+use points::line_protocol::{FieldValue, write_line};
+use points::{DecodeOptions, TagSet, TimeSpan, decode};
+
+use super::assignment::{Assignment, OnConflict, bind_assignments, convert};
+use super::condition::{Condition, TagFilter};
+use super::schema::Schema;
+use super::term::{Binder, Key, Operand};
+use crate::error::{PointError, StatementError};
+use crate::point::{Fields, Point};
+
+#[derive(Debug)]
+pub struct TableRule {
+    pub measurement: String,
+    /// No point outside these times is selected.
+    pub span: TimeSpan,
+    /// The fields that decide whether a point is selected, and what becomes of it.
+    pub read_fields: BTreeSet<Rc<str>>,
+    policy: String,
+    condition: Condition,
+    /// Empty for a `DELETE`.
+    assignments: Vec<Assignment>,
+    /// Whether the points of one series may get different series.
+    has_varying_target: bool,
+    on_conflict: Option<OnConflict>,
+    schema: Rc<Schema>,
+}
+
+pub enum Verdict {
+    NotSelected,
+    LacksOperand,
+    /// The point is as the statement wants it.
+    Unchanged,
+    Corrected(Corrected),
+}
+
+/// What becomes of a point. One without fields is removed.
+pub struct Corrected {
+    pub series: Rc<Series>,
+    pub fields: Fields,
+    /// The moved values that have met a different one within the point.
+    pub conflicts: u64,
+}
+
+impl TableRule {
+    pub fn new(
+        statement: &CorrectionStatement,
+        binder: &Binder<'_>,
+        policy: &str,
+        on_conflict: Option<OnConflict>,
+    ) -> Result<Self, StatementError> {
+        let assignments = bind_assignments(&statement.assignments, binder)?;
+        let condition = match &statement.condition {
+            Some(expression) => Condition::new(expression, binder, 0)?,
+            None => Condition::Constant(true),
+        };
+
+        let mut read_keys: Vec<Key> = assignments.iter().flat_map(Assignment::read_keys).collect();
+        condition.add_keys(&mut read_keys);
+        for assignment in assignments.iter().filter(|assignment| assignment.is_move) {
+            read_keys.push(assignment.key.clone());
+        }
+        let read_fields = read_keys
+            .into_iter()
+            .filter_map(|key| match key {
+                Key::Field(name) => Some(name),
+                _ => None,
+            })
+            .collect();
+
+        let has_varying_target = assignments
+            .iter()
+            .filter(|assignment| assignment.changes_series())
+            .flat_map(Assignment::read_keys)
+            .any(|key| matches!(key, Key::Field(_)));
+
+        Ok(Self {
+            measurement: binder.measurement.to_string(),
+            span: condition.span(),
+            read_fields,
+            policy: policy.to_string(),
+            condition,
+            assignments,
+            has_varying_target,
+            on_conflict,
+            schema: binder.schema.clone(),
+        })
+    }
+
+    pub fn tag_filter(&self) -> Option<TagFilter> {
+        self.condition.tag_filter()
+    }
+
+    /// Returns true if a point may get another series.
+    pub fn changes_series(&self) -> bool {
+        self.assignments.iter().any(Assignment::changes_series)
+    }
+
+    /// Returns true if a value may get another series or another field.
+    pub fn moves_values(&self) -> bool {
+        self.changes_series() || self.assignments.iter().any(|assignment| assignment.is_move)
+    }
+
+    /// The new series of a point, and the number of conflicts between its tags.
+    fn target(
+        &self,
+        source: &Rc<Series>,
+        results: &[Option<Operand<'_>>],
+    ) -> Result<(Rc<Series>, u64), PointError> {
+        let mut series = Series::clone(source);
+        let mut conflicts = 0;
+        for (assignment, result) in self.assignments.iter().zip(results) {
+            match (&assignment.key, result) {
+                (Key::Field(_), _) | (Key::Absent(_) | Key::Measurement, None) => {}
+                (Key::Absent(name), Some(_)) => return Err(PointError::NewKey(quote_ident(name))),
+                (Key::Measurement, Some(Operand::Text(name))) => {
+                    series.measurement = name.to_string()
+                }
+                (Key::Tag(key), None) => {
+                    series.tags.remove(key);
+                }
+                (Key::Tag(key), Some(Operand::Text(value))) => {
+                    if assignment.is_move
+                        && let Some(present) = source.tags.get(key)
+                        && present != value
+                    {
+                        conflicts += 1;
+                        if !OnConflict::prefers_moved(self.on_conflict, key, value, present)? {
+                            continue;
+                        }
+                    }
+                    series.tags.insert(key.clone(), value.to_string());
+                }
+                (_, Some(other)) => return Err(PointError::NoString(other.to_string())),
+            }
+        }
+
+        let assigned_fields =
+            self.assignments
+                .iter()
+                .filter_map(|one| match (&one.key, &one.term) {
+                    (Key::Field(name), Some(_)) => Some(name.as_ref()),
+                    _ => None,
+                });
+        for field in assigned_fields {
+            check_writable(&series, field)?;
+        }
+        if series == **source {
+            return Ok((source.clone(), conflicts));
+        }
+
+        check_writable(&series, "v")?;
+        Ok((Rc::new(series), conflicts))
+    }
+
+    fn assign_fields(
+        &self,
+        old: &Fields,
+        results: &[Option<Operand<'_>>],
+        corrected: &mut Corrected,
+    ) -> Result<(), PointError> {
+        for (assignment, result) in self.assignments.iter().zip(results) {
+            let Key::Field(name) = &assignment.key else {
+                continue;
+            };
+            let Some(result) = *result else {
+                corrected.fields.remove(name);
+                continue;
+            };
+
+            let types = self.schema.field(&corrected.series.measurement, name);
+            let field_type = assignment.result_type(name, result, old, types, &self.policy);
+            let content = convert(result, name, field_type)?;
+
+            if assignment.is_move
+                && let Some(present) = old.get(name)
+                && *present != content
+            {
+                corrected.conflicts += 1;
+                if !OnConflict::prefers_moved(self.on_conflict, name, &content, present)? {
+                    continue;
+                }
+            }
+            corrected.fields.insert(name.clone(), content);
+        }
+        Ok(())
+    }
+
+    /// Gives the values the types that their new measurement declares. The node would otherwise read them back with
+    /// other contents than were written, and so keep the old points.
+    fn adopt_declared_types(&self, corrected: &mut Corrected) -> Result<(), PointError> {
+        for (name, content) in &mut corrected.fields {
+            let types = self.schema.field(&corrected.series.measurement, name);
+            if let Some(declared) = types.and_then(|types| types.declared) {
+                *content = convert(Operand::of(content), name, declared)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Refuses names with which no client could write the point, and no export could restore it.
+fn check_writable(series: &Series, field: &str) -> Result<(), PointError> {
+    let tags = TagSet(series.tags.clone().into_iter().collect());
+    let fields = [(field, FieldValue::Boolean(true))];
+    let mut line = Vec::new();
+    write_line(&mut line, &series.measurement, &tags, fields, None)
+        .map_err(|error| PointError::Unwritable(error.to_string()))?;
+
+    match decode(&line, &DecodeOptions::default()).error_text() {
+        Some(reason) => Err(PointError::Unwritable(reason)),
+        None => Ok(()),
+    }
+}
+
+/// A rule for one series, which remembers where the points of that series go.
+pub struct SeriesRule<'a> {
+    pub table: &'a TableRule,
+    pub series: Rc<Series>,
+    target: Option<(Rc<Series>, u64)>,
+}
+
+impl<'a> SeriesRule<'a> {
+    pub fn new(table: &'a TableRule, series: Rc<Series>) -> Self {
+        Self {
+            table,
+            series,
+            target: None,
+        }
+    }
+
+    /// # Errors
+    /// When the point has no valid result.
+    pub fn apply(&mut self, point: &Point) -> Result<Verdict, PointError> {
+        let table = self.table;
+        if !table.condition.is_true(&self.series.tags, point)? {
+            return Ok(Verdict::NotSelected);
+        }
+        if table.assignments.is_empty() {
+            return Ok(Verdict::Corrected(Corrected {
+                series: self.series.clone(),
+                fields: Fields::new(),
+                conflicts: 0,
+            }));
+        }
+
+        // `None` stands for NULL.
+        let mut results = Vec::with_capacity(table.assignments.len());
+        for assignment in &table.assignments {
+            results.push(match &assignment.term {
+                None => None,
+                Some(term) => match term.evaluate(&self.series.tags, &point.fields)? {
+                    None => return Ok(Verdict::LacksOperand),
+                    result => result,
+                },
+            });
+        }
+
+        let (series, conflicts) = match &self.target {
+            Some(target) if !table.has_varying_target => target.clone(),
+            _ => self
+                .target
+                .insert(table.target(&self.series, &results)?)
+                .clone(),
+        };
+        let mut corrected = Corrected {
+            series,
+            fields: point.fields.clone(),
+            conflicts,
+        };
+        table.assign_fields(&point.fields, &results, &mut corrected)?;
+        if corrected.series.measurement != self.series.measurement {
+            table.adopt_declared_types(&mut corrected)?;
+        }
+
+        if corrected.series == self.series && corrected.fields == point.fields {
+            return Ok(Verdict::Unchanged);
+        }
+        Ok(Verdict::Corrected(corrected))
+    }
+}

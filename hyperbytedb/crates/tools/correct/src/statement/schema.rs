@@ -1,0 +1,79 @@
+//! The keys of each measurement, over all its retention policies.
+
+use correction_protocol::DatabaseDescription;
+use foldhash::{HashMap, HashSet};
+use influxql::ast::DataType;
+use points::FieldType;
+
+#[derive(Debug, Default)]
+pub struct Schema {
+    measurements: HashMap<String, MeasurementKeys>,
+}
+
+#[derive(Debug, Default)]
+struct MeasurementKeys {
+    tags: HashSet<String>,
+    fields: HashMap<String, FieldTypes>,
+}
+
+#[derive(Debug, Default)]
+pub struct FieldTypes {
+    /// The type to which the node casts all values after `ALTER FIELD`.
+    pub declared: Option<FieldType>,
+    /// Each type, with a retention policy that has it.
+    stored: Vec<(String, FieldType)>,
+}
+
+impl FieldTypes {
+    /// The types in this retention policy, or else those in the others.
+    pub fn preferred_in(&self, policy: &str) -> Vec<FieldType> {
+        let has_own = self.stored.iter().any(|(name, _)| name == policy);
+        self.stored
+            .iter()
+            .filter(|(name, _)| !has_own || name == policy)
+            .map(|&(_, field_type)| field_type)
+            .collect()
+    }
+}
+
+impl Schema {
+    pub fn new(description: &DatabaseDescription) -> Self {
+        let mut measurements: HashMap<String, MeasurementKeys> = HashMap::default();
+        for policy in &description.policies {
+            for table in &policy.tables {
+                let keys = measurements.entry(table.measurement.clone()).or_default();
+                keys.tags.extend(table.tag_keys.iter().cloned());
+
+                for field in &table.fields {
+                    let types = keys.fields.entry(field.name.clone()).or_default();
+                    for field_type in field
+                        .types
+                        .iter()
+                        .filter_map(|name| FieldType::from_name(name))
+                    {
+                        types.stored.push((policy.name.clone(), field_type));
+                        if field.is_declared {
+                            types.declared = Some(field_type);
+                        }
+                    }
+                }
+            }
+        }
+        Self { measurements }
+    }
+
+    pub fn field(&self, measurement: &str, name: &str) -> Option<&FieldTypes> {
+        self.measurements.get(measurement)?.fields.get(name)
+    }
+
+    /// Returns true if the measurement has this key, as a tag or a field if `cast` says which.
+    pub fn has_key(&self, measurement: &str, name: &str, cast: Option<DataType>) -> bool {
+        self.measurements
+            .get(measurement)
+            .is_some_and(|keys| match cast {
+                None => keys.tags.contains(name) || keys.fields.contains_key(name),
+                Some(DataType::Tag) => keys.tags.contains(name),
+                Some(_) => keys.fields.contains_key(name),
+            })
+    }
+}

@@ -1,0 +1,342 @@
+//! `hyperbytedb correct`: its main paths, and what its tests share.
+
+mod files;
+mod model;
+mod refusals;
+
+use std::collections::BTreeMap;
+use std::net::UdpSocket;
+use std::process::Command;
+use std::time::Duration;
+
+use process_tests::http_faults::HttpFaultProxy;
+use process_tests::{Client, Node, Sandbox, advice, binary, tools, wait};
+use serde_json::json;
+
+use crate::influx::assert_failure;
+use crate::prompt::Terminal;
+
+/// Far enough from 1970 to be in another shard group, where a field may have another type.
+const LATER_NS: i64 = 1_700_000_000_000_000_000;
+
+/// The contents of all values, by series, time and field.
+type Values = BTreeMap<(String, i64, String), String>;
+
+/// A node with the database `d`.
+struct Home {
+    node: Node,
+    sandbox: Sandbox,
+}
+
+impl Home {
+    fn new(lines: &str) -> Self {
+        let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"1s\"");
+        let node = sandbox.start();
+        node.client().run("CREATE DATABASE d");
+        node.client().write("d", lines);
+        Self { node, sandbox }
+    }
+
+    /// The command for a statement, which talks to `url`.
+    fn correct_at(&self, url: &str, statement: &str, flags: &[&str]) -> Command {
+        let mut command = self
+            .sandbox
+            .command(&["correct", "--url", url, "--db", "d", statement]);
+        command.args(flags);
+        command
+    }
+
+    fn correct(&self, statement: &str, flags: &[&str]) -> Command {
+        self.correct_at(self.node.url(), statement, flags)
+    }
+
+    fn apply(&self, statement: &str, file: &str) -> String {
+        tools::run(&mut self.correct(statement, &["--apply", file]))
+    }
+
+    fn undo(&self, file: &str) -> Command {
+        self.sandbox
+            .command(&["correct", "--url", self.node.url(), "--undo", file])
+    }
+
+    /// A proxy that calls `on_step` with the head and the body of each step, and answers in the node's place if that does.
+    fn proxy(
+        &self,
+        on_step: impl Fn(&str, &[u8]) -> Option<(&'static str, &'static str)> + Send + Sync + 'static,
+    ) -> HttpFaultProxy {
+        let interceptor = move |head: &str, body: &[u8]| {
+            head.starts_with("POST /api/v1/correct")
+                .then(|| on_step(head, body))
+                .flatten()
+        };
+        HttpFaultProxy::with_interceptor(self.node.address(), 0, Box::new(interceptor))
+    }
+
+    fn values(&self) -> Values {
+        parse_values(&self.node.client().get("/api/v1/export?db=d").text())
+    }
+
+    #[track_caller]
+    fn assert_values(&self, lines: &str) {
+        assert_eq!(self.values(), parse_values(lines));
+    }
+}
+
+#[track_caller]
+fn execute(client: &Client, statement: &str) {
+    drop(client.query("d", statement));
+}
+
+/// Reads line protocol that has no spaces or commas in its names and strings.
+fn parse_values(text: &str) -> Values {
+    let mut values = Values::new();
+    for line in text.lines().filter(|line| !line.starts_with(['#', 'C'])) {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        let [series, fields, time] = words[..] else {
+            assert!(words.is_empty(), "{line}");
+            continue;
+        };
+
+        for field in fields.split(',') {
+            let (name, content) = field.split_once('=').unwrap();
+            let key = (series.to_string(), time.parse().unwrap(), name.to_string());
+            values.insert(key, content.to_string());
+        }
+    }
+    values
+}
+
+#[test]
+fn preview_describes_twenty_series_counts_all_and_changes_nothing() {
+    let lines: String = (10..35)
+        .map(|host| format!("m,h={host} v=85 1\nm,h={host} v=20 2\n"))
+        .collect();
+    let home = Home::new(&lines);
+
+    let preview = tools::run(&mut home.correct("DELETE FROM m WHERE v = 85", &[]));
+
+    assert!(
+        preview.contains("removes 25 points in 25 series"),
+        "{preview}"
+    );
+    assert_eq!(preview.matches("it loses v=85.0").count(), 20, "{preview}");
+    assert!(preview.contains("and 5 more series"), "{preview}");
+    assert!(preview.contains("raises the catalog's format"), "{preview}");
+    home.assert_values(&lines);
+}
+
+#[test]
+fn advised_undo_restores_the_points_from_any_directory_and_the_format_is_mentioned_only_once() {
+    let lines = "m v=85,w=1i 1\nm v=20,w=2i 2";
+    let home = Home::new(lines);
+
+    let output = home.apply("DELETE FROM m WHERE v = 85", "it's.undo");
+    home.assert_values("m v=20,w=2i 2");
+    advice::follow(&output, "hyperbytedb correct");
+    home.assert_values(lines);
+
+    let preview = tools::run(&mut home.correct("DELETE FROM m WHERE v = 85", &[]));
+    assert!(!preview.contains("format"), "{preview}");
+}
+
+#[test]
+fn comparison_with_a_missing_field_another_kind_or_a_key_of_another_measurement_is_false() {
+    let kept = format!("m,h=a w=1 2\nm,h=a v=\"on\" {LATER_NS}\nn x=1 1");
+    let home = Home::new(&format!("m,h=a v=2i 1\nm v=1i 3\n{kept}"));
+
+    home.apply("DELETE FROM /.*/ WHERE v != 1.0 OR h != 'a'", "undo");
+
+    home.assert_values(&kept);
+}
+
+#[test]
+fn condition_can_join_two_time_ranges_with_or() {
+    let home = Home::new("m v=1 1\nm v=2 2\nm v=3 3\nm v=4 4");
+    home.apply("DELETE FROM m WHERE time < 2 OR time >= 4", "undo");
+    home.assert_values("m v=2 2\nm v=3 3");
+}
+
+#[test]
+fn moved_values_keep_their_types_unless_the_target_declares_one() {
+    let home = Home::new("a v=1i 1\nb v=2i 1\nfloats v=0.5 2\ndeclared v=5i 2");
+    execute(
+        home.node.client(),
+        "ALTER MEASUREMENT declared ALTER FIELD v TYPE float",
+    );
+
+    let mixed = home.apply("UPDATE a SET _name = 'floats'", "a");
+    let cast = home.apply("UPDATE b SET _name = 'declared'", "b");
+
+    assert!(
+        mixed.contains("gets integer values beside its float ones"),
+        "{mixed}"
+    );
+    assert!(cast.contains("only the cast values"), "{cast}");
+    home.assert_values("floats v=1i 1\nfloats v=0.5 2\ndeclared v=2 1\ndeclared v=5 2");
+
+    tools::run(&mut home.undo("b"));
+    home.assert_values("floats v=1i 1\nfloats v=0.5 2\nb v=2i 1\ndeclared v=5 2");
+}
+
+#[test]
+fn new_field_of_quotients_has_one_type_and_a_field_can_become_a_tag() {
+    let home = Home::new("m w=2000i,room=\"a\" 1\nm w=2500i,room=\"b\" 2\nm w=1i 3");
+
+    let output = home.apply(
+        "UPDATE m SET kw::field = w / 1000, room::tag = room, room = NULL, w = NULL",
+        "undo",
+    );
+
+    assert!(
+        output.contains("lack an operand or it is no number: 1"),
+        "{output}"
+    );
+    home.assert_values("m,room=a kw=2 1\nm,room=b kw=2.5 2\nm w=1i 3");
+}
+
+#[test]
+fn client_wins_that_overwrites_a_value_an_operand_or_a_compared_field_after_the_planning() {
+    let lines: String = (1..=4)
+        .map(|time| format!("m v=2,factor=10,ok=false {time}\n"))
+        .collect();
+    let home = Home::new(&lines);
+    let overwrites = "m v=3 1\nm factor=100 2\nm ok=true 3";
+    let client = home.node.client().clone();
+    let proxy = home.proxy(move |_, _| {
+        client.write("d", overwrites);
+        None
+    });
+
+    let statement = "UPDATE m SET v = v * factor WHERE ok = false";
+    assert_failure(
+        &mut home.correct_at(&proxy.url(), statement, &["--apply", "undo"]),
+        3,
+        "skipped 3 points",
+    );
+    home.assert_values(&format!("{lines}{overwrites}\nm v=20 4"));
+
+    tools::run(&mut home.undo("undo"));
+    home.assert_values(&format!("{lines}{overwrites}"));
+}
+
+#[test]
+fn point_that_a_client_deletes_after_the_planning_is_neither_moved_nor_restored() {
+    let home = Home::new("m,h=a v=1 1\nm,h=a v=2 2");
+    let client = home.node.client().clone();
+    let proxy = home.proxy(move |_, _| {
+        execute(&client, "DELETE FROM m WHERE h = 'a' AND time = 1");
+        None
+    });
+
+    let mut rename = home.correct_at(&proxy.url(), "UPDATE m SET h = 'b'", &["--apply", "undo"]);
+    assert_failure(&mut rename, 3, "skipped 1 point");
+    home.assert_values("m,h=b v=2 2");
+
+    tools::run(&mut home.undo("undo"));
+    home.assert_values("m,h=a v=2 2");
+}
+
+#[test]
+fn source_stays_if_its_replacement_is_overwritten_between_the_passes() {
+    let home = Home::new("m old=1 1\nm old=2,new=2 2\nm old=3 3");
+    let client = home.node.client().clone();
+    let proxy = home.proxy(move |head, _| {
+        if head.contains("flush=true") {
+            client.write("d", "m new=9 1\nm new=9 2");
+        }
+        None
+    });
+
+    let statement = "UPDATE m SET new = old, old = NULL";
+    assert_failure(
+        &mut home.correct_at(&proxy.url(), statement, &["--apply", "undo"]),
+        3,
+        "skipped 2 points",
+    );
+
+    home.assert_values("m old=1,new=9 1\nm old=2,new=9 2\nm new=3 3");
+}
+
+#[test]
+fn printed_backfills_correct_a_roll_up_and_the_roll_up_of_its_results() {
+    let home = Home::new(&format!("m v=20 {LATER_NS}\nm v=85 {}", LATER_NS + 1));
+    let client = home.node.client();
+    client.run(
+        "CREATE CONTINUOUS QUERY \"a day\" ON d BEGIN SELECT max(v) AS v INTO days FROM hours GROUP BY time(1d) END;
+         CREATE CONTINUOUS QUERY hourly ON d BEGIN SELECT max(v) AS v INTO hours FROM m GROUP BY time(1h) END",
+    );
+    client.write(
+        "d",
+        "hours v=85 1699999200000000000\ndays v=85 1699920000000000000",
+    );
+
+    let output = home.apply("DELETE FROM m WHERE v = 85", "undo");
+    for backfill in output.lines().filter(|line| line.starts_with("BACKFILL")) {
+        client.run(backfill);
+    }
+
+    wait::eventually(Duration::from_secs(60), || {
+        assert_eq!(
+            client.rows("d", "SELECT v FROM days")[0][1],
+            json!(20),
+            "{output}"
+        );
+    });
+}
+
+#[test]
+fn preview_escapes_control_characters_even_in_a_pipe_and_mentions_subscriptions() {
+    let home = Home::new("m,h=\x1b[2J note=\"a\nBACKFILL b\" 1");
+    let receiver = UdpSocket::bind("127.0.0.1:0").unwrap();
+    home.node.client().run(&format!(
+        "CREATE SUBSCRIPTION s ON d.autogen DESTINATIONS ALL 'udp://{}'",
+        receiver.local_addr().unwrap()
+    ));
+
+    let preview = tools::run(&mut home.correct("DELETE FROM m", &[]));
+
+    assert!(
+        preview.contains(r"m,h=\u{1b}[2J") && preview.contains(r"a\nBACKFILL"),
+        "{preview}"
+    );
+    assert!(
+        preview.contains("Subscriptions receive nothing"),
+        "{preview}"
+    );
+}
+
+#[test]
+fn query_and_its_prompt_name_the_command_when_the_node_refuses_a_condition_on_a_field() {
+    let home = Home::new("m v=85 1");
+    let query = ["query", "--url", home.node.url(), "--db", "d"];
+    let statement = "DELETE FROM m WHERE v = 85";
+
+    assert_failure(
+        home.sandbox.command(&query).arg(statement),
+        1,
+        "`hyperbytedb correct`",
+    );
+
+    let mut terminal = Terminal::open(&home.sandbox, &query);
+    terminal.expect(&["> "]);
+    terminal.press(&format!("{statement}\r"), &["`hyperbytedb correct`"]);
+}
+
+#[test]
+fn correction_on_a_terminal_shows_its_progress() {
+    let home = Home::new("m v=85 1");
+    let correct = format!(
+        "{} correct --url {} --db d 'DELETE FROM m' --apply undo",
+        binary::hyperbytedb().display(),
+        home.node.url()
+    );
+
+    let arguments = ["--quiet", "--return", "--command", &correct, "/dev/null"];
+    let mut terminal = home.sandbox.command_for("script".as_ref(), &arguments);
+    let output = tools::run(terminal.env("TERM", "xterm"));
+
+    assert!(
+        output.contains("removing") && output.contains("of 1 points"),
+        "{output}"
+    );
+}
