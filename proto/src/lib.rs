@@ -17,13 +17,15 @@ pub use error::{ClusterError, ErrorCode};
 pub use ids::{ClusterId, NodeId, RaftId, WalId, WalPosition};
 
 /// The lowest and highest version of the protocol between replicators that this build supports.
-pub const PROTOCOL_VERSIONS: (u32, u32) = (1, 4);
+pub const PROTOCOL_VERSIONS: (u32, u32) = (1, 5);
 /// The first version of the protocol whose nodes know tokens, bucket ids, mappings and tasks.
 pub const ORGANIZATION_PROTOCOL: u32 = 2;
 /// The first version whose nodes know replication streams.
 pub const STREAMS_PROTOCOL: u32 = 3;
 /// The first version whose nodes know secrets.
 pub const SECRETS_PROTOCOL: u32 = 4;
+/// The first version whose nodes know corrections.
+pub const CORRECTIONS_PROTOCOL: u32 = 5;
 
 impl v1::StateResponse {
     /// The highest version of the protocol whose changes the database is known to understand.
@@ -36,21 +38,40 @@ impl v1::StateResponse {
     /// The lowest version of the protocol whose nodes understand the database's schema.
     #[must_use]
     pub fn required_protocol(&self) -> u32 {
-        required_protocol(self.uses_organization, self.uses_streams, self.uses_secrets)
+        let features = SchemaFeatures {
+            organization: self.uses_organization,
+            streams: self.uses_streams,
+            secrets: self.uses_secrets,
+            corrections: self.uses_corrections,
+        };
+        features.required_protocol()
     }
 }
 
-/// The lowest version of the protocol whose nodes understand a schema.
-#[must_use]
-pub fn required_protocol(uses_organization: bool, uses_streams: bool, uses_secrets: bool) -> u32 {
-    if uses_secrets {
-        SECRETS_PROTOCOL
-    } else if uses_streams {
-        STREAMS_PROTOCOL
-    } else if uses_organization {
-        ORGANIZATION_PROTOCOL
-    } else {
-        PROTOCOL_VERSIONS.0
+/// What a schema has or had that the nodes of earlier protocols do not know.
+#[derive(Debug, Clone, Copy)]
+pub struct SchemaFeatures {
+    pub organization: bool,
+    pub streams: bool,
+    pub secrets: bool,
+    pub corrections: bool,
+}
+
+impl SchemaFeatures {
+    /// The lowest version of the protocol whose nodes understand the schema.
+    #[must_use]
+    pub fn required_protocol(self) -> u32 {
+        if self.corrections {
+            CORRECTIONS_PROTOCOL
+        } else if self.secrets {
+            SECRETS_PROTOCOL
+        } else if self.streams {
+            STREAMS_PROTOCOL
+        } else if self.organization {
+            ORGANIZATION_PROTOCOL
+        } else {
+            PROTOCOL_VERSIONS.0
+        }
     }
 }
 

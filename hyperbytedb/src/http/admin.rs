@@ -4,6 +4,7 @@ pub mod backup;
 pub mod cardinality;
 pub mod cluster;
 pub mod compaction;
+pub mod correct;
 mod current_admin;
 pub mod files;
 pub mod iceberg;

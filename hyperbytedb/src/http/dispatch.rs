@@ -31,8 +31,8 @@ use tower::Service;
 use super::admin::backup::ActiveBackups;
 use super::admin::compaction::{self, CompactionQueue};
 use super::admin::{
-    backup, cardinality, cluster, files, iceberg, import, merge, migration, monitoring, repair,
-    session,
+    backup, cardinality, cluster, correct, files, iceberg, import, merge, migration, monitoring,
+    repair, session,
 };
 use super::common::compress::compress;
 use super::common::cors;
@@ -285,6 +285,14 @@ impl RouteBackends {
         migration::handle(&self.migration, writes, &self.engine, cluster, request).await
     }
 
+    async fn merge(&self, request: &mut HttpRequest) -> Result<HttpResponse, HttpError> {
+        merge::handle(&self.write, &self.engine, self.cluster.is_some(), request).await
+    }
+
+    async fn correct(&self, request: &mut HttpRequest) -> Result<HttpResponse, HttpError> {
+        correct::handle(&self.write, &self.engine, self.cluster.as_ref(), request).await
+    }
+
     async fn query_flux(
         &self,
         request: &mut HttpRequest,
@@ -382,7 +390,8 @@ impl RouteBackends {
             RouteAction::Import => {
                 Box::pin(import::handle(self.write.clone(), request, engine)).await
             }
-            RouteAction::Merge => Box::pin(merge::handle(&self.write, engine, request)).await,
+            RouteAction::Merge => Box::pin(self.merge(request)).await,
+            RouteAction::Correct => Box::pin(self.correct(request)).await,
             RouteAction::Digest => Box::pin(backup::digest(&self.reads, engine, request)).await,
             RouteAction::Migration => Box::pin(self.migrate(request)).await,
             RouteAction::Console => console::page(&request.headers, self.console_enabled),

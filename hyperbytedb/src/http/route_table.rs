@@ -69,6 +69,7 @@ pub enum RouteAction {
     IcebergCatalog,
     Import,
     Merge,
+    Correct,
     Digest,
     Migration,
     Cardinality,

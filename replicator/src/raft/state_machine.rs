@@ -18,8 +18,8 @@ use proto::v1::change::Kind;
 use proto::v1::log_entry::Payload;
 use proto::v1::{ApplyRequest, Blank, Change, LogEntry, Membership, SnapshotHeader};
 use proto::{
-    ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, PROTOCOL_VERSIONS, SECRETS_PROTOCOL,
-    STREAMS_PROTOCOL,
+    CORRECTIONS_PROTOCOL, ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, PROTOCOL_VERSIONS,
+    SECRETS_PROTOCOL, STREAMS_PROTOCOL,
 };
 use tokio::sync::watch;
 
@@ -64,6 +64,7 @@ impl StateMachine {
                 Some(Kind::Organization(_)) => self.check_protocol(ORGANIZATION_PROTOCOL).await?,
                 Some(Kind::Stream(_)) => self.check_protocol(STREAMS_PROTOCOL).await?,
                 Some(Kind::Secret(_)) => self.check_protocol(SECRETS_PROTOCOL).await?,
+                Some(Kind::Correction(_)) => self.check_protocol(CORRECTIONS_PROTOCOL).await?,
                 // A database that reports its protocol stops at the change by itself, and tells clients.
                 None if self.database.state().await?.protocol == 0 => return Err(too_old_error()),
                 _ => {}

@@ -22,7 +22,10 @@ use proto::v1::change::Kind;
 use proto::v1::{
     ApplyResult, Change, Introduction, PeerProposeRequest, ProposeRequest, ProposeResponse,
 };
-use proto::{ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, SECRETS_PROTOCOL, STREAMS_PROTOCOL};
+use proto::{
+    CORRECTIONS_PROTOCOL, ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, SECRETS_PROTOCOL,
+    STREAMS_PROTOCOL,
+};
 use tokio::sync::RwLockReadGuard;
 use tokio::time::Instant;
 
@@ -383,6 +386,7 @@ pub async fn commit_as_leader(
         }
         Some(Kind::Stream(_)) => check_members_know(node, STREAMS_PROTOCOL, "remotes")?,
         Some(Kind::Secret(_)) => check_members_know(node, SECRETS_PROTOCOL, "secrets")?,
+        Some(Kind::Correction(_)) => check_members_know(node, CORRECTIONS_PROTOCOL, "corrections")?,
         _ => {}
     }
 

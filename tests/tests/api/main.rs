@@ -9,6 +9,7 @@ mod api_v3;
 mod chunk_boundaries;
 mod clock_changes;
 mod compat;
+mod correction_steps;
 mod devices;
 mod error_size;
 mod extreme_input;

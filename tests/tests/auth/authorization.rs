@@ -38,6 +38,18 @@ const ROUTE_CASES: &[RouteCase] = &[
         [401, 401, 200, 200, 200, 200, 200],
     ),
     (
+        "GET",
+        "/api/v1/correct?db=db",
+        "",
+        [401, 401, 403, 403, 403, 403, 200],
+    ),
+    (
+        "POST",
+        "/api/v1/correct?db=db&rp=autogen",
+        r#"{"series": [], "changes": []}"#,
+        [401, 401, 403, 403, 403, 403, 200],
+    ),
+    (
         "POST",
         "/api/v1/merge?db=db&rp=autogen&apply=true",
         "",

@@ -6,6 +6,7 @@
 mod anti_entropy;
 mod bootstrap;
 mod clocks;
+mod corrections;
 mod costs;
 mod cut_off;
 mod deep_conditions;

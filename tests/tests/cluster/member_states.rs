@@ -40,6 +40,7 @@ const ROUTES: &[(&str, &[&str])] = &[
             "GET /api/v1/digest?db=d",
             "GET /api/v1/files?db=d&measurement=m",
             "GET /api/v1/cardinality?db=d",
+            "GET /api/v1/correct?db=d",
             "POST /api/v1/backup",
             "POST /api/v1/merge?db=d&rp=autogen",
             "POST /api/v1/prom/read?db=d",

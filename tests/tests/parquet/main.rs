@@ -3,6 +3,7 @@
 mod copy;
 mod copy_expiry;
 mod copy_model;
+mod corrections;
 mod engines;
 mod iceberg;
 mod iceberg_catalog;

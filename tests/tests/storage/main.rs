@@ -14,6 +14,7 @@ mod bucket_troubles;
 mod changing_types;
 mod crash;
 mod durability;
+mod export_without_flush;
 mod idle_memory;
 mod memory_limit;
 mod multipart;

@@ -10,9 +10,10 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use chrono::DateTime;
+use correction_protocol::PointsLine;
 use export_formats::{
     DigestGranularity, ExportRequest, FileContext, INCOMPLETE_MARKER, TimeUnit, expired_before,
-    is_measurement_unknown, list_days, write_digests, write_lines, write_parquet,
+    is_measurement_unknown, list_days, write_digests, write_lines, write_parquet, write_points,
 };
 use http_server::server::LAST_BACKUP_TIME;
 use hyper::header::HeaderValue;
@@ -27,7 +28,7 @@ use serde_json::json;
 use services::statements::{ExportRead, ExportWriter, ReadResponse, ReadService, ResponseChunk};
 use services::write::WriteError;
 use storage::backup::Backup;
-use storage::{Engine, StorageError, TableName, TimeSpan};
+use storage::{Engine, SeriesPredicate, StorageError, TableName, TimeSpan};
 use tokio::sync::mpsc;
 
 use crate::http::common::error::HttpError;
@@ -175,6 +176,7 @@ impl ActiveBackups {
 /// - `parquet`: the points of one measurement in one policy, or the text `no points` if there are none. Times are in
 ///   microseconds, or in nanoseconds with `timestamps=ns`. With `partitioned=true`, column names avoid the keys that
 ///   `export --parquet` uses in its directory names.
+/// - `points`: the points of one measurement in one policy, for the planning of a correction.
 /// - `expiry`: for each policy, the time in nanoseconds before which points may have expired.
 /// - `history`: whether this node continues the history of a copy that has `mark`, and the copy's next mark.
 /// - `wait`: waits for the earlier writes to other members, and names the nodes whose writes may not have arrived.
@@ -280,6 +282,10 @@ async fn export_selection(
         }
         "parquet" => {
             let export = export_parquet(engine.clone(), selection, &request.parameters)?;
+            return export.send(reads, request).await;
+        }
+        "points" => {
+            let export = export_points(engine.clone(), selection, &request.parameters)?;
             return export.send(reads, request).await;
         }
         other => {
@@ -396,6 +402,46 @@ fn export_parquet(
                 send,
             );
             result.map_err(|error| error.to_string())
+        }),
+    })
+}
+
+fn export_points(
+    engine: Arc<Engine>,
+    selection: ExportRequest,
+    parameters: &RequestParameters,
+) -> Result<Export, HttpError> {
+    parameters.required("rp")?;
+    parameters.required("measurement")?;
+    check_no_writes_missing(&engine)?;
+
+    let invalid = |cause: String| HttpError::Parameter(format!("invalid tags: {cause}"));
+    let series = match parameters.get("tags") {
+        Some(json) => {
+            let predicate: SeriesPredicate =
+                serde_json::from_str(json).map_err(|error| invalid(error.to_string()))?;
+            Some(
+                predicate
+                    .filter()
+                    .map_err(|error| invalid(error.to_string()))?,
+            )
+        }
+        None => None,
+    };
+
+    Ok(Export {
+        text: "EXPORT points",
+        content_type: "application/x-ndjson",
+        failure_line: |error| PointsLine::Error(error.to_string()).to_text(),
+        write: Box::new(move |query, send| {
+            write_points(
+                &engine,
+                &selection,
+                series.as_ref(),
+                query.max_memory_bytes,
+                send,
+            )
+            .map_err(|error| error.to_string())
         }),
     })
 }

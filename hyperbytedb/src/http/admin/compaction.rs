@@ -161,7 +161,13 @@ impl CompactionQueue {
             .retain(|(_, queued)| !queued.same_channel(&receiver));
         let compact = move || {
             engine.flush()?;
-            engine.compact_tables(is_selected)
+            engine.compact_tables(is_selected)?;
+            if engine.has_correction_tombstones() {
+                // Only a flush discards them, and they count against a limit until then.
+                engine.await_deletes();
+                engine.flush()?;
+            }
+            Ok(())
         };
         let result = tokio::task::spawn_blocking(compact).await;
         result.unwrap_or_else(|_| Err(compaction_failed()))

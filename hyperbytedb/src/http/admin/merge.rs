@@ -4,7 +4,8 @@
 
 use std::sync::Arc;
 
-use http_server::layers::Authorize;
+use auth::Identity;
+use http_server::layers::{Authorize, BodyReservation};
 use hyper::StatusCode;
 use points::Batch;
 use points::columnar::{self, ColumnarOptions};
@@ -12,8 +13,10 @@ use points::excerpt::{MAX_MESSAGE_BYTES, excerpt};
 use points::line_protocol::Precision;
 use serde_json::json;
 use services::write::{WriteDestination, WriteError, WriteService};
-use storage::merging::MergeReport;
+use storage::correction::StepTarget;
+use storage::merging::{MergeFindings, MergeReport};
 use storage::{DatabasePin, Engine, PolicyName};
+use tokio::runtime::Handle;
 
 use super::backup::{check_exists, storage_error};
 use crate::http::common::error::HttpError;
@@ -34,13 +37,8 @@ struct MergeTarget {
 impl MergeTarget {
     /// Follows a rename that still forwards writes, because an import takes its names literally.
     fn resolve(parameters: &RequestParameters, engine: &Engine) -> Result<Self, HttpError> {
-        let required = |name: &str| {
-            parameters
-                .get(name)
-                .ok_or_else(|| HttpError::Parameter(format!("missing required parameter {name:?}")))
-        };
-        let requested = required("db")?;
-        let policy = required("rp")?;
+        let requested = parameters.required("db")?;
+        let policy = parameters.required("rp")?;
         let assumed_duration_ns = parameters
             .get("duration_ns")
             .unwrap_or("0")
@@ -63,6 +61,10 @@ impl MergeTarget {
             }
         }))
     }
+
+    fn destination(&self) -> WriteDestination {
+        WriteDestination::pinned(self.database.clone(), Some(self.policy.clone()))
+    }
 }
 
 /// # Errors
@@ -70,9 +72,9 @@ impl MergeTarget {
 pub async fn handle(
     writes: &Authorize<WriteService>,
     engine: &Arc<Engine>,
+    is_clustered: bool,
     request: &mut HttpRequest,
 ) -> Result<HttpResponse, HttpError> {
-    let writes = writes.unguarded();
     let applies = request.parameters.flag("apply")?;
     let target = MergeTarget::resolve(&request.parameters, engine)?;
     if applies {
@@ -81,41 +83,97 @@ pub async fn handle(
 
     let body = request.decompressed_body().await?;
     let decoded_memory = request.decoded_memory(body.len());
-    let tag_bytes_max = writes.copied_tag_bytes_max();
-    let lookup = {
-        let engine = engine.clone();
-        let target = target.clone();
-        tokio::task::spawn_blocking(move || {
-            let mut batch = decode(&body, tag_bytes_max)?;
-            // The body is reserved already.
-            let reservation = decoded_memory
-                .map(|memory| memory.reserve(batch.memory_bytes().saturating_sub(body.len())))
-                .transpose()?;
-
-            let policy = PolicyName {
-                database: &target.database.name,
-                policy: &target.policy,
-            };
-            let findings = engine
-                .retain_missing_values(policy, target.assumed_duration_ns, &mut batch)
-                .map_err(storage_error)?;
-            Ok::<_, HttpError>((batch, reservation, findings))
-        })
+    let merge = Merge {
+        engine: engine.clone(),
+        writes: writes.unguarded().clone(),
+        identity: request.identity.clone(),
+        runtime: Handle::current(),
+        target: target.clone(),
     };
-    let (missing, reservation, findings) = lookup.await.map_err(|_| HttpError::Internal)??;
+
+    let task = tokio::task::spawn_blocking(move || {
+        let mut batch = decode(&body, merge.writes.copied_tag_bytes_max())?;
+        // The body is reserved already.
+        let memory = decoded_memory
+            .map(|memory| memory.reserve(batch.memory_bytes().saturating_sub(body.len())))
+            .transpose()?;
+
+        if !applies {
+            merge.retain_missing(&mut batch)
+        } else if is_clustered {
+            merge.store_missing(batch, merge.target.destination(), memory)
+        } else {
+            merge.store_missing_in_reservation(batch, memory)
+        }
+    });
 
     let report = MergeReport {
-        database: target.has_database.then(|| target.database.name.clone()),
+        findings: task.await.map_err(|_| HttpError::Internal)??,
+        database: target.has_database.then_some(target.database.name),
         has_policy: target.has_policy,
-        findings,
     };
-    if applies && !missing.tables.is_empty() {
-        let destination = WriteDestination::pinned(target.database, Some(target.policy));
-        writes
-            .import(request.identity.clone(), destination, missing, reservation)
-            .await?;
-    }
     Ok(json(StatusCode::OK, &json!(report)))
+}
+
+/// Merges one batch, on a thread that may block.
+struct Merge {
+    engine: Arc<Engine>,
+    writes: WriteService,
+    identity: Identity,
+    runtime: Handle,
+    target: MergeTarget,
+}
+
+impl Merge {
+    fn retain_missing(&self, batch: &mut Batch) -> Result<MergeFindings, HttpError> {
+        let target = &self.target;
+        let policy = PolicyName {
+            database: &target.database.name,
+            policy: &target.policy,
+        };
+        self.engine
+            .retain_missing_values(policy, target.assumed_duration_ns, batch)
+            .map_err(storage_error)
+    }
+
+    fn store_missing(
+        &self,
+        mut batch: Batch,
+        destination: WriteDestination,
+        memory: Option<BodyReservation>,
+    ) -> Result<MergeFindings, HttpError> {
+        let findings = self.retain_missing(&mut batch)?;
+        if !batch.tables.is_empty() {
+            let identity = self.identity.clone();
+            let import = self.writes.import(identity, destination, batch, memory);
+            self.runtime.block_on(import)?;
+        }
+        Ok(findings)
+    }
+
+    /// With a reserved version, the values lose to whatever a client writes or deletes meanwhile.
+    fn store_missing_in_reservation(
+        &self,
+        batch: Batch,
+        memory: Option<BodyReservation>,
+    ) -> Result<MergeFindings, HttpError> {
+        let engine = &self.engine;
+        if engine.has_evicted_files(&self.target.database.name) {
+            // This fills the cache, so that no flush waits for a download.
+            self.retain_missing(&mut batch.clone())?;
+        }
+        self.runtime
+            .block_on(engine.wait_for_memory())
+            .map_err(storage_error)?;
+
+        let target = StepTarget {
+            database: self.target.database.clone(),
+            policy: self.target.policy.clone(),
+            policy_id: None,
+        };
+        let reservation = engine.reserve_version(&target).map_err(storage_error)?;
+        self.store_missing(batch, WriteDestination::reserved(&reservation), memory)
+    }
 }
 
 fn decode(body: &[u8], copied_tag_bytes_max: usize) -> Result<Batch, WriteError> {

@@ -25,7 +25,7 @@ use services::prometheus::PrometheusError;
 use services::statements::{FluxError, StatementError};
 use services::write::{PartialKind, WriteError};
 use sql::SqlError;
-use storage::{RepairError, StartupStep, StorageError};
+use storage::{CorrectionError, RepairError, StartupStep, StorageError};
 
 pub use self::kind::ErrorKind;
 use super::format::ResponseFormat;
@@ -439,9 +439,21 @@ fn write_status(error: &WriteError) -> StatusCode {
             | StorageError::Stopped(_) => StatusCode::SERVICE_UNAVAILABLE,
             StorageError::CorruptReplicatedEntry { .. } => StatusCode::BAD_REQUEST,
             StorageError::Migration(_) => StatusCode::CONFLICT,
+            StorageError::Correction(error) => correction_status(error),
             StorageError::PointTooLarge { .. } => StatusCode::PAYLOAD_TOO_LARGE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         },
+    }
+}
+
+fn correction_status(error: &CorrectionError) -> StatusCode {
+    match error {
+        CorrectionError::Busy | CorrectionError::Overtaken => StatusCode::SERVICE_UNAVAILABLE,
+        CorrectionError::TooSlow => StatusCode::PAYLOAD_TOO_LARGE,
+        CorrectionError::MigrationOpen
+        | CorrectionError::OtherPolicy(_)
+        | CorrectionError::Renamed { .. }
+        | CorrectionError::TooManyTombstones => StatusCode::CONFLICT,
     }
 }
 
@@ -503,6 +515,7 @@ fn catalog_status(error: &CatalogError) -> StatusCode {
 fn replication_status(error: &ReplicationError) -> StatusCode {
     match error {
         ReplicationError::Storage(StorageError::Migration(_)) => StatusCode::CONFLICT,
+        ReplicationError::Storage(StorageError::Correction(error)) => correction_status(error),
         ReplicationError::Storage(StorageError::StoreFailed { .. }) => {
             StatusCode::SERVICE_UNAVAILABLE
         }

@@ -239,6 +239,13 @@ impl RequestParameters {
             })
     }
 
+    /// # Errors
+    /// When the parameter is missing.
+    pub fn required(&self, name: &str) -> Result<&str, HttpError> {
+        self.get(name)
+            .ok_or_else(|| HttpError::Parameter(format!("missing required parameter {name:?}")))
+    }
+
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.0.iter().map(|(name, _)| name.as_str())
     }

@@ -540,6 +540,27 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         duty: Some(Duty::ReadPoints),
+        description: "Used by [`hyperbytedb correct`](corrections.md) and the console. `GET` describes the database `db`. \
+        `POST` runs one step of a correction in `db` and `rp`, which are taken literally. The step is JSON of at most \
+        20,000 values or 2 MiB, and either writes or removes:\n\n\
+        ```json\n\
+        {\"series\": [{\"measurement\": \"temp\", \"tags\": {\"room\": \"hall\"}}],\n \
+        \"changes\": [[{\"series\": 0, \"time\": \"1790000000000000000\", \"field\": \"value\", \"old\": \"85\", \"new\": null}]]}\n\
+        ```\n\n\
+        Each change is a list of values that change together, provided that each has its `old` or its `new` content. \
+        A content is text such as `21.5`, `21i`, `21u`, `true` or `\"on\"`, or `null` for no value. Repeating a step is \
+        harmless. The response lists the indexes of the changes that were `skipped`, and of those that have \
+        `expired`. After status 413, send the step in halves.\n\n\
+        | Parameter | Meaning |\n\
+        |---|---|\n\
+        | `id` | Refuses the step unless the retention policy still has this id of its description. |\n\
+        | `lookup=true` | Changes nothing, and returns the present `contents` of the listed values. |\n\
+        | `flush=true` | Flushes first, so that an S3 mirror has the new values of a move before it loses the old ones. |",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/correct?db=home""#,
+        ..Route::for_admins("/api/v1/correct", "GET, POST", RouteAction::Correct)
+    },
+    Route {
+        duty: Some(Duty::ReadPoints),
         description: "Used by `hyperbytedb migrate` and `hyperbytedb shadow`: see [from-influxdb.md](from-influxdb.md). The \
         last path segment is the operation. The `status` operation reports whether a migration is in progress and \
         which databases it copies. The other operations may change between versions, so use a CLI of the same version \

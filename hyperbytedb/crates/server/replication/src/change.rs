@@ -9,12 +9,16 @@ use proto::member::Duty;
 use proto::v1::{self, ProposeRequest};
 use query::error::{ConflictKind, QueryError};
 use storage::migration::MigrationStep;
-use storage::{DatabasePin, Engine, MeasurementScope, PolicyChange, Schema, SchemaChange, Version};
+use storage::{
+    CorrectionChange, DatabasePin, Engine, MeasurementScope, PolicyChange, Schema, SchemaChange,
+    Version,
+};
 
 use super::alter_message::encode_pin;
 use super::apply::hex;
 use super::change_message::encode_change;
 use super::cluster::Cluster;
+use super::correction::refusal_by_older_node;
 use super::error::ReplicationError;
 
 /// The time limit of a change. It exceeds the replicator's own limit (10 s), so that the client gets the replicator's
@@ -70,13 +74,22 @@ impl SchemaChanger {
     /// # Errors
     /// When the schema rejects the change, or the cluster cannot agree on it now.
     pub fn apply(&self, change: &SchemaChange) -> Result<(), ReplicationError> {
+        self.check_not_detached()?;
         match &self.cluster {
             Some(cluster) => block_on(cluster.propose(change, &self.pins)),
-            None if self.engine.last_applied().cluster_id.is_some() => Err(
-                ReplicationError::Rejected(STANDALONE_MEMBER_ERROR.to_string()),
-            ),
             None => Ok(self.engine.apply_change_pinned(change, &self.pins)?),
         }
+    }
+
+    /// # Errors
+    /// When this node belongs to a cluster, but runs standalone.
+    pub fn check_not_detached(&self) -> Result<(), ReplicationError> {
+        if self.cluster.is_none() && self.engine.last_applied().cluster_id.is_some() {
+            return Err(ReplicationError::Rejected(
+                STANDALONE_MEMBER_ERROR.to_string(),
+            ));
+        }
+        Ok(())
     }
 
     /// Creates a database. Agents do this whenever they start, so it succeeds without a majority if this node already
@@ -196,7 +209,7 @@ impl Cluster {
                 self.propose_one(&delete, pins).await?;
             }
         }
-        self.propose_one(change, pins).await
+        self.propose_one(change, pins).await.map(drop)
     }
 
     /// Like [`Cluster::catch_up`], but waits for a leader election for as long as a schema change would.
@@ -216,11 +229,12 @@ impl Cluster {
         }
     }
 
-    async fn propose_one(
+    /// Returns the addresses of the members that the change has waited for in vain.
+    pub(super) async fn propose_one(
         &self,
         change: &SchemaChange,
         pins: &[DatabasePin],
-    ) -> Result<(), ReplicationError> {
+    ) -> Result<Vec<String>, ReplicationError> {
         let request_id = uuid::Uuid::new_v4().into_bytes();
         let mut request = tonic::Request::new(ProposeRequest {
             request_id: request_id.to_vec().into(),
@@ -237,7 +251,7 @@ impl Cluster {
         let response = tokio::time::timeout(CALL_TIMEOUT, replicator.propose(request)).await;
         let response = match response {
             Ok(response) => response
-                .map_err(|status| self.proposal_error(status))?
+                .map_err(|status| self.proposal_error(change, status))?
                 .into_inner(),
             Err(_) => {
                 return Err(ReplicationError::OutcomeUnknown(format!(
@@ -263,12 +277,18 @@ impl Cluster {
                     None => ReplicationError::Rejected(result.message),
                 })
             }
-            _ => Ok(()),
+            _ => Ok(response.not_applied),
         }
     }
 
     /// A replicator that falls silent may have proposed the change, unless it could not even be connected to.
-    fn proposal_error(&self, status: tonic::Status) -> ReplicationError {
+    fn proposal_error(&self, change: &SchemaChange, status: tonic::Status) -> ReplicationError {
+        if matches!(change, SchemaChange::Correction(_))
+            && let Some(refusal) = refusal_by_older_node(status.clone().into())
+        {
+            return refusal;
+        }
+
         let is_unsent = std::iter::successors(status.source(), |&error| error.source())
             .any(|error| error.is::<tonic::ConnectError>());
         let is_definite = is_unsent || status.metadata().contains_key(CODE_HEADER);
@@ -329,6 +349,8 @@ impl Cluster {
             | SchemaChange::RenameDatabase(_)
             | SchemaChange::RenameMeasurement(_)
             | SchemaChange::Delete { .. } => true,
+            // A step relies on the clocks of all nodes, and a client may read its result through any of them.
+            SchemaChange::Correction(change) => *change != CorrectionChange::Flush,
             // Each node delivers the writes that it accepts, according to its own schema.
             SchemaChange::CreateSubscription { .. } | SchemaChange::DropSubscription { .. } => true,
             // Each node checks tokens and resolves bucket ids and mappings by itself.

@@ -23,7 +23,8 @@ fn encode_kind(change: &SchemaChange) -> Result<Kind, ReplicationError> {
         | SchemaChange::Organization(_)
         | SchemaChange::Task { .. }
         | SchemaChange::Stream(_)
-        | SchemaChange::Secret(_) => encode_json(change)?,
+        | SchemaChange::Secret(_)
+        | SchemaChange::Correction(_) => encode_json(change)?,
         SchemaChange::CreateDatabase { name, policy } => encode_create_database(name, policy),
         SchemaChange::DropDatabase { name } => Kind::DropDatabase(v1::DropDatabase { name }),
         SchemaChange::CreatePolicy {
@@ -133,6 +134,9 @@ fn encode_json(change: &SchemaChange) -> Result<Kind, ReplicationError> {
         }
         SchemaChange::Stream(_) => serde_json::to_vec(change).map(|json| Kind::Stream(json.into())),
         SchemaChange::Secret(_) => serde_json::to_vec(change).map(|json| Kind::Secret(json.into())),
+        SchemaChange::Correction(_) => {
+            serde_json::to_vec(change).map(|json| Kind::Correction(json.into()))
+        }
         _ => serde_json::to_vec(change).map(|json| Kind::Organization(json.into())),
     };
     kind.map_err(|error| {
@@ -313,9 +317,10 @@ pub(super) fn decode_change(kind: Option<Kind>) -> Result<SchemaChange, ChangeDe
                 .map(|policy| (policy.name, decode_policy(policy.change))),
         },
         Kind::Migration(json) => decode_migration(&json)?,
-        Kind::Organization(json) | Kind::Stream(json) | Kind::Secret(json) => {
-            decode_organization(&json)?
-        }
+        Kind::Organization(json)
+        | Kind::Stream(json)
+        | Kind::Secret(json)
+        | Kind::Correction(json) => decode_organization(&json)?,
         Kind::DropDatabase(drop) => SchemaChange::DropDatabase { name: drop.name },
         Kind::CreatePolicy(create) => SchemaChange::CreatePolicy {
             database: create.database,

@@ -8,6 +8,7 @@ mod change;
 mod change_message;
 mod cluster;
 mod convert;
+mod correction;
 mod error;
 mod follow;
 mod last_runs;

@@ -135,6 +135,7 @@ impl DatabaseService {
                 .cluster
                 .engine
                 .with_schema(|schema| schema.organization.secrets.is_some()),
+            uses_corrections: engine.uses_corrections(),
             lacks_only_files: facts.is_some_and(|facts| !facts.is_in_initial_sync),
             shared_through: Some(self.cluster.shared_through()),
             protocol: proto::PROTOCOL_VERSIONS.1,

@@ -5,6 +5,7 @@ mod digest;
 mod lines;
 mod omitted;
 mod parquet;
+mod planned_points;
 
 use std::sync::Arc;
 
@@ -15,6 +16,7 @@ pub use digest::{DigestGranularity, write_digests};
 pub use export_protocol::*;
 pub use lines::{create_statements, write_lines};
 pub use parquet::{NO_POINTS, write_parquet};
+pub use planned_points::write_points;
 
 /// The number of bytes that are buffered before they are sent.
 const CHUNK_BYTES: usize = 1 << 20;

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use influxql::quote_ident;
 use points::line_protocol::{EXPORT_HEADER, MAX_KEY_LENGTH};
 use points::{DecodeOptions, Table, decode};
-use storage::{Database, Engine, Policy, StorageError, TableName};
+use storage::{Database, Engine, PointSelection, Policy, StorageError, TableName};
 
 use super::omitted::OmittedPoints;
 use super::{CHUNK_BYTES, ExportRequest, selected_tables};
@@ -22,7 +22,13 @@ pub fn write_lines(
     memory_bytes_max: usize,
     send: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<(), StorageError> {
-    engine.flush()?;
+    let mut selection = PointSelection::flushed(request.time);
+    if let Err(error) = engine.flush() {
+        // The owner of a full disk must be able to save old points before deleting them.
+        tracing::warn!(%error, "cannot flush for an export; it reads the memtables instead");
+        selection.includes_memtable = true;
+    }
+
     let (database, tables) = selected_tables(engine, request)?;
     if !request.lines_only && !send(ddl_header(&database).into()) {
         return Ok(());
@@ -38,7 +44,7 @@ pub fn write_lines(
         }
         engine.visit_points_with_fewest_downloads(
             stored_table,
-            request.time,
+            selection,
             memory_bytes_max,
             &mut |table: Table| {
                 let omitted_rows: Vec<usize> = (0..table.rows())

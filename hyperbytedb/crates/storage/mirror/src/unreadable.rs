@@ -9,6 +9,7 @@ use storage::{Database, FileEntry};
 /// Removes the files at the `unreadable` paths from a manifest. If a compaction has written one, its inputs in the
 /// bucket are the only intact copy, so they are taken over from the `previous` manifest, together with their deletes.
 pub fn leave_out(manifest: &mut Manifest, unreadable: &HashSet<&str>, previous: Option<&Manifest>) {
+    let mut needed_tombstones = Vec::new();
     for table in &mut manifest.tables {
         let is_unreadable = |file: &mut FileEntry| unreadable.contains(file.path.as_str());
         let left_out: Vec<FileEntry> = table.files.extract_if(.., is_unreadable).collect();
@@ -43,18 +44,22 @@ pub fn leave_out(manifest: &mut Manifest, unreadable: &HashSet<&str>, previous: 
 
         // The node discards a tombstone once its own files are free of what it hides.
         let clean_seq = inputs.iter().map(|file| file.clean_seq).min();
-        for entry @ (database, tombstone) in &previous.tombstones {
-            let mut tombstones = manifest.tombstones.iter();
+        for (database, tombstone) in &previous.tombstones {
             if *database == table.name.database
                 && clean_seq.is_some_and(|clean_seq| clean_seq < tombstone.seq)
-                && !tombstones.any(|(name, other)| name == database && other.seq == tombstone.seq)
             {
-                manifest.tombstones.push(entry.clone());
+                needed_tombstones.push((database, tombstone));
             }
         }
 
         table.files.extend(inputs);
     }
 
+    for (database, tombstone) in needed_tombstones {
+        let mut listed = manifest.tombstones.iter();
+        if !listed.any(|(name, other)| name == database && other.seq == tombstone.seq) {
+            manifest.add_tombstone(database, tombstone.clone());
+        }
+    }
     manifest.tables.retain(|table| !table.files.is_empty());
 }

@@ -31,6 +31,7 @@ mod stored_digests;
 
 pub use cells::{DigestCell, DigestQuery};
 pub(crate) use cells::{busy_hours, digest_cells, series_digests};
+pub use rows::PointSelection;
 pub(crate) use rows::{PointOrder, chunk_to_batch, visit_points, visit_rows};
 pub use slices::split_into_slices;
 
@@ -42,6 +43,7 @@ use points::calendar::HOUR_NS;
 
 use crate::error::Result;
 use crate::files::FileHandle;
+use crate::memtable::run::SortedRun;
 use crate::quarantine;
 use crate::read::file_tombstones::matching_tombstones;
 use crate::read::series_merge::{KeyFilter, SeriesMergeSpec, SeriesMerger};
@@ -65,6 +67,8 @@ pub(crate) struct TableSnapshot<'a> {
     state: &'a EngineState,
     table: &'a Table,
     files: Vec<Arc<FileHandle>>,
+    /// Only an export that does not flush reads these.
+    runs: Vec<SortedRun>,
     columns: ColumnList,
     /// Used only by exports; nodes compare and exchange values as they were written.
     multi_type_fields: MultiTypeFields,
@@ -75,15 +79,29 @@ pub(crate) struct TableSnapshot<'a> {
 
 impl<'a> TableSnapshot<'a> {
     pub fn new(table: &'a Table, state: &'a EngineState) -> Self {
+        Self::with_sources(table, state, false)
+    }
+
+    fn with_sources(table: &'a Table, state: &'a EngineState, includes_memtable: bool) -> Self {
         let inner = table.read();
-        let affects_any_file = |tombstone: &Arc<DatabaseTombstone>| {
-            let mut files = inner.files.iter();
-            files.any(|file| tombstone.applies_to_file(file))
+        let runs: Vec<SortedRun> = if includes_memtable {
+            inner.unflushed_runs().cloned().collect()
+        } else {
+            Vec::new()
         };
+
         let tombstones = inner
             .tombstones
             .iter()
-            .map(|entry| entry.definition.clone());
+            .filter(|tombstone| {
+                inner
+                    .files
+                    .iter()
+                    .any(|file| tombstone.applies_to_file(file))
+                    || runs.iter().any(|run| tombstone.applies_to_run(run))
+            })
+            .map(|tombstone| tombstone.definition.clone())
+            .collect();
         let (columns, multi_type_fields) = inner.read_columns();
         Self {
             state,
@@ -91,7 +109,8 @@ impl<'a> TableSnapshot<'a> {
             files: inner.files.clone(),
             columns,
             multi_type_fields,
-            tombstones: tombstones.filter(affects_any_file).collect(),
+            runs,
+            tombstones,
             has_unreadable_footer: AtomicBool::new(false),
         }
     }
@@ -104,16 +123,27 @@ impl<'a> TableSnapshot<'a> {
         key_filter: Option<KeyFilter<'w>>,
     ) -> Result<SeriesMerger<'w>> {
         SeriesMerger::new(SeriesMergeSpec {
+            filter: key_filter,
+            ..self.merge_spec(files, time_range)
+        })
+    }
+
+    fn merge_spec<'w>(
+        &'w self,
+        files: &'w [Arc<FileHandle>],
+        time_range: TimeSpan,
+    ) -> SeriesMergeSpec<'w> {
+        SeriesMergeSpec {
             data_files: &self.state.data_files,
             files,
             runs: &[],
-            filter: key_filter,
+            filter: None,
             columns: &self.columns,
             tombstones: &self.tombstones,
             time: time_range,
             max_rows: CHUNK_LIMITS.0,
             max_bytes: CHUNK_LIMITS.1,
-        })
+        }
     }
 
     /// The sequence numbers of the tombstones that may hide points of a file.

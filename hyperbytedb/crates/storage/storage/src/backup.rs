@@ -48,7 +48,9 @@ const MANIFEST_FORMAT_ORGANIZATION: u32 = 4;
 /// The manifest format used once there has been a remote. Older releases would drop the streams.
 const MANIFEST_FORMAT_STREAMS: u32 = 5;
 /// The manifest format used once there has been a secret. Older releases would drop the secrets.
-pub(crate) const MANIFEST_FORMAT_SECRETS: u32 = 6;
+const MANIFEST_FORMAT_SECRETS: u32 = 6;
+/// The manifest format used while there is a tombstone of a correction. Older releases would delete its whole time range.
+pub(crate) const MANIFEST_FORMAT_CORRECTIONS: u32 = 7;
 
 /// The contents of a backup, with the files that hold them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -106,6 +108,14 @@ impl Manifest {
         self.tables.iter().flat_map(|table| &table.files)
     }
 
+    /// Adds a tombstone with the stored name of its database, and raises the format if the tombstone needs that.
+    pub fn add_tombstone(&mut self, database: &str, tombstone: Tombstone) {
+        if tombstone.part.is_some() {
+            self.format = self.format.max(MANIFEST_FORMAT_CORRECTIONS);
+        }
+        self.tombstones.push((database.to_string(), tombstone));
+    }
+
     /// Fails if the manifest was written by a newer release, or if a path leads out of the data directory.
     ///
     /// # Errors
@@ -121,12 +131,12 @@ impl Manifest {
                 message: format!("{:?} is not a valid data file path", file.path),
             });
         }
-        if self.format <= MANIFEST_FORMAT_SECRETS {
+        if self.format <= MANIFEST_FORMAT_CORRECTIONS {
             Ok(())
         } else {
             Err(StorageError::NewerFormat {
                 format: self.format.into(),
-                supported: MANIFEST_FORMAT_SECRETS.into(),
+                supported: MANIFEST_FORMAT_CORRECTIONS.into(),
             })
         }
     }
@@ -264,7 +274,11 @@ impl Engine {
             Some(_) => Organization::default(),
         };
 
-        let manifest = Manifest {
+        let stored_names: Vec<String> = databases
+            .iter()
+            .map(|database| database.stored_name().to_string())
+            .collect();
+        let mut manifest = Manifest {
             format: if organization.secrets.is_some() {
                 MANIFEST_FORMAT_SECRETS
             } else if organization.streams.is_some() {
@@ -289,12 +303,17 @@ impl Engine {
                 None => schema.users.clone(),
                 Some(_) => Vec::new(),
             },
-            tombstones: tombstones(&schema, &databases),
+            tombstones: Vec::new(),
             databases,
             last_runs: last_runs(&schema, is_selected),
             tables,
             is_in_initial_sync,
         };
+        for name in &stored_names {
+            for tombstone in schema.tombstones(name) {
+                manifest.add_tombstone(name, tombstone.tombstone.clone());
+            }
+        }
 
         Ok(Backup {
             manifest,
@@ -328,17 +347,6 @@ fn selected_databases(schema: &Schema, is_selected: impl Fn(&str) -> bool) -> Ve
     let databases = schema.databases.values();
     let selected = databases.filter(|database| is_selected(&database.name));
     selected.cloned().collect()
-}
-
-fn tombstones(schema: &Schema, databases: &[Database]) -> Vec<(String, Tombstone)> {
-    let names = databases.iter().map(Database::stored_name);
-    let database_tombstones = |name: &str| {
-        let tombstones = schema.tombstones(name).iter();
-        let tombstones =
-            tombstones.map(|tombstone| (name.to_string(), tombstone.tombstone.clone()));
-        tombstones.collect::<Vec<_>>()
-    };
-    names.flat_map(database_tombstones).collect()
 }
 
 fn last_runs(schema: &Schema, is_selected: impl Fn(&str) -> bool) -> Vec<LastRun> {

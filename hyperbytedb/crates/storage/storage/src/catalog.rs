@@ -43,6 +43,7 @@ pub mod missing;
 pub mod names;
 pub mod offline;
 pub mod organization;
+pub mod part;
 pub mod permission;
 pub mod pin;
 pub mod record;
@@ -83,7 +84,10 @@ const FORMAT_SECRETS: u64 = 9;
 /// The releases without secrets are also those that drop the row versions of a standalone node's file when they rewrite
 /// it, which revives overwritten values. Set by the first such file.
 const FORMAT_ROW_VERSIONS: u64 = FORMAT_SECRETS;
-pub(crate) const FORMAT_LATEST: u64 = FORMAT_SECRETS;
+/// Version 9 plus corrections. An older release would take their tombstones for deletes of whole time ranges. Set by the
+/// first such tombstone, and in a cluster by the first step of any correction.
+const FORMAT_CORRECTIONS: u64 = 10;
+pub(crate) const FORMAT_LATEST: u64 = FORMAT_CORRECTIONS;
 
 /// The position up to which the WAL is flushed, and the state of the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -299,6 +303,10 @@ impl Catalog {
             Some(value) => decode("the catalog's format", &value),
             None => Ok(1),
         }
+    }
+
+    pub(crate) fn has_format_of_corrections(&self) -> Result<bool> {
+        Ok(self.format()? >= FORMAT_CORRECTIONS)
     }
 
     /// # Errors

@@ -4,6 +4,7 @@
 pub(crate) mod apply;
 pub(crate) mod backfill;
 pub(crate) mod continuous_query;
+mod correction;
 pub(crate) mod database;
 pub(crate) mod delete;
 pub(crate) mod field;

@@ -1,6 +1,7 @@
 //! The public interface of the storage engine.
 
 mod anti_entropy;
+mod correction;
 mod corrupt_wal;
 mod field_types;
 mod file_check;
@@ -18,6 +19,7 @@ mod progress;
 mod recovery;
 mod repair;
 mod replicate;
+mod reservation;
 mod schema_changes;
 mod settlement;
 mod status;
@@ -34,6 +36,7 @@ pub use membership::MemberFacts;
 pub use progress::{StartupProgress, StartupStep};
 pub use repair::{DamageReport, DamagedFile, Obstacle, RepairError, VerifiedFiles};
 pub use replicate::{ReplicateRequest, ReplicateResult};
+pub use reservation::Reservation;
 pub use settlement::{Completeness, FinishedFetch, Settlement};
 pub use status::{ContentStats, EngineStatus};
 pub use streams::{StreamReader, Unsent};
@@ -80,7 +83,7 @@ use crate::retention::{RemovalScope, expire, worker::retention_loop};
 use crate::scrub::scrub_loop;
 use crate::state::{
     CompactionState, DeleteQueue, Directories, EnginePositions, EngineState, ExpiryHolds,
-    FileInventory, FlushState, ReplicationState, RetentionState, TypeClaims,
+    FileInventory, FlushState, ReplicationState, ReservationState, RetentionState, TypeClaims,
 };
 use crate::summarize::{summarize_now, summary_loop};
 use crate::summary::SummaryStore;
@@ -472,6 +475,7 @@ fn build_state(
         positions: Mutex::new(EnginePositions::default()),
         flush: FlushState::default(),
         deletes,
+        reservation: ReservationState::default(),
         background_counters: BackgroundCounters::default(),
         compaction: CompactionState::default(),
         retention: RetentionState::default(),

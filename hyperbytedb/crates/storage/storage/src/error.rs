@@ -1,5 +1,6 @@
 //! The errors of the storage engine. Every message names the affected object.
 
+mod correction;
 mod loss;
 mod repair;
 
@@ -9,6 +10,7 @@ use arrow_schema::ArrowError;
 
 use crate::disk::DiskFull;
 
+pub use self::correction::CorrectionError;
 pub use self::loss::{Loss, shell_flag};
 pub(crate) use self::repair::repair_command;
 pub use self::repair::{
@@ -254,6 +256,8 @@ pub enum StorageError {
     Organization(#[from] OrganizationError),
     #[error("{0}")]
     Task(TaskRefusal),
+    #[error("{0}")]
+    Correction(#[from] CorrectionError),
 }
 
 /// A change that conflicts with the buckets, tokens or mappings. The messages follow InfluxDB 2.x.
@@ -370,6 +374,7 @@ impl StorageError {
             StorageError::Migration(_) => Some("migration"),
             StorageError::Organization(_) => Some("organization"),
             StorageError::Task(_) => Some("task"),
+            StorageError::Correction(_) => Some("correction"),
             StorageError::WriteBufferFull { .. }
             | StorageError::DiskFull(_)
             | StorageError::Io { .. }

@@ -15,6 +15,6 @@ impl FormatVersions {
     pub const LATEST: Self = Self {
         catalog: crate::catalog::FORMAT_LATEST,
         wal: crate::wal::ENTRY_FORMAT,
-        backup_manifest: crate::backup::MANIFEST_FORMAT_SECRETS,
+        backup_manifest: crate::backup::MANIFEST_FORMAT_CORRECTIONS,
     };
 }

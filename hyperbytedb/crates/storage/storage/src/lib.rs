@@ -18,6 +18,7 @@ mod catalog;
 mod clock;
 mod compaction;
 mod config;
+pub mod correction;
 mod damage;
 mod ddl;
 mod digest;
@@ -57,7 +58,7 @@ mod wal;
 mod worker;
 mod write;
 
-pub use anti_entropy::{DigestCell, DigestQuery, split_into_slices};
+pub use anti_entropy::{DigestCell, DigestQuery, PointSelection, split_into_slices};
 pub use ballast::BALLAST_FILE;
 pub use catalog::CatalogIdentity;
 pub use catalog::applied::{AppliedResult, ChangeRejection, LastApplied};
@@ -75,6 +76,7 @@ pub use catalog::offline::set_password_offline;
 pub use catalog::organization::{
     Mapping, Organization, OrganizationChange, OrganizationProfile, Token,
 };
+pub use catalog::part::{CorrectionChange, SortedSpans, TombstonePart, ValueRemoval};
 pub use catalog::permission::{Action, Permission, PermissionScope, ResourceId, ResourceType};
 pub use catalog::pin::DatabasePin;
 pub use catalog::record::{
@@ -104,13 +106,14 @@ pub use disk::DiskFull;
 pub use engine::{
     AntiEntropyTable, Completeness, ContentStats, DamageReport, DamagedFile, DayFingerprint,
     Engine, EngineStatus, Environment, FileList, FinishedFetch, LocalEntries, MemberFacts,
-    Obstacle, RepairError, ReplicateRequest, ReplicateResult, ReplicationPosition, Settlement,
-    StartupProgress, StartupStep, StreamReader, Unsent, VerifiedFiles, WriteOptions, WriteRequest,
+    Obstacle, RepairError, ReplicateRequest, ReplicateResult, ReplicationPosition, Reservation,
+    Settlement, StartupProgress, StartupStep, StreamReader, Unsent, VerifiedFiles, WriteOptions,
+    WriteRequest,
 };
 pub use error::{
-    Loss, MigrationError, OrganizationError, RepairSource, Result, StorageError, TaskRefusal,
-    advise_config_file, config_flag, damaged_file_advice, merge_command, recover_command,
-    set_aside_command, shell_flag,
+    CorrectionError, Loss, MigrationError, OrganizationError, RepairSource, Result, StorageError,
+    TaskRefusal, advise_config_file, config_flag, damaged_file_advice, merge_command,
+    recover_command, set_aside_command, shell_flag,
 };
 pub use files::{FileHandle, PendingBytes, RemoteStore, is_data_file_name, is_day_name};
 pub use formats::FormatVersions;
@@ -150,5 +153,5 @@ pub use table::columns::FieldSelection;
 pub use table::schema::Schema;
 pub use wal::{WalGap, WalPosition, WalWatermark, Watermark, WriteOrigin};
 pub use write::group_commit::WriteReport;
-pub use write::target::{FloatFields, MigratedWrite, OldNamePolicy};
+pub use write::target::{FloatFields, MigratedWrite, OldNamePolicy, ReservedWrite};
 pub use write::validate::{DropCause, RejectedPoints, RejectionKind};

@@ -1,8 +1,9 @@
 //! The node's side of `restore --merge`: finds the values of a batch that this node lacks.
 //!
 //! A value is missing if the node has none, of any type, for its series, time and field. That includes deleted values,
-//! since the node cannot tell a deliberate delete from a mistake. The lookup takes no lock, so a client may write the
-//! same value before the caller does.
+//! since the node cannot tell a deliberate delete from a mistake. The lookup takes no lock. A single node stores the
+//! missing values with a version that it has reserved before, so a client's simultaneous write wins. A cluster does not,
+//! because a reservation there needs all members.
 
 mod findings;
 
@@ -18,10 +19,9 @@ use crate::migration::{
     ExpectedField, ExpectedSeries, OriginClassifier, ValueOutcome, expected_by_measurement,
     match_rows,
 };
-use crate::read::point_lookup::SeriesPoints;
+use crate::read::point_lookup::KeyPoints;
 use crate::read::view::ReadView;
 use crate::rows::{ColumnId, Rows};
-use crate::series::SeriesId;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::write::dropped_fields::remove_empty_rows;
@@ -130,45 +130,29 @@ fn look_up(
     cutoff: i64,
     series: &mut ExpectedSeries<'_>,
 ) -> Result<()> {
-    let times_by_key: Vec<(&Vec<u8>, Vec<i64>)> = series
+    let wanted: Vec<KeyPoints> = series
         .iter()
-        .map(|(key, fields)| (key, distinct_times(fields, cutoff)))
+        .map(|(key, fields)| KeyPoints {
+            key: key.clone(),
+            times: distinct_times(fields, cutoff),
+        })
         .collect();
-    let spans = times_by_key
-        .iter()
-        .filter_map(|(_, times)| Some(TimeSpan::new(*times.first()?, *times.last()?)));
-    let Some(time) = spans.reduce(TimeSpan::hull) else {
+    let Some(time) = KeyPoints::hull(&wanted) else {
         return Ok(());
     };
 
     let data_files = state.data_files.clone();
     let view = ReadView::new(table.clone(), time, data_files, state.summaries.clone());
-    view.check_indexed(time)?;
-
-    let mut keys: HashMap<SeriesId, Vec<u8>> = HashMap::new();
-    let mut points = Vec::new();
-    for (key, times) in &times_by_key {
-        if let Some(id) = table.find_series(key) {
-            keys.insert(id, Vec::clone(key));
-            points.push((id, times.clone()));
-        }
-    }
-    // Neighbours in this order share the pages of a file.
-    points.sort_unstable_by_key(|(id, _)| &keys[id]);
-    let points: Vec<SeriesPoints<'_>> = points
-        .iter()
-        .map(|(id, times)| SeriesPoints { series: *id, times })
-        .collect();
-
     let columns = columns_of_fields(&view, series);
-    view.look_up_points(&points, &columns, &mut |rows| {
+    view.look_up_keys(&wanted, &columns, &mut |rows, positions| {
         match_rows(
             &with_casts(&view, rows),
-            |id| keys[&id].as_slice(),
+            |id| wanted[positions[&id]].key.as_slice(),
             &view.columns,
             OriginClassifier::WITHOUT_MIGRATION,
             series,
         );
+        Ok(())
     })
 }
 

@@ -18,7 +18,7 @@ use points::TimeSpan;
 use crate::catalog::CatalogTransaction;
 use crate::catalog::file::FileEntry;
 use crate::catalog::missing::{LostPoints, MissingPoints};
-use crate::catalog::record::{SeriesPredicate, TableName};
+use crate::catalog::record::TableName;
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::files::{DirectoryListing, FileHandle};
@@ -265,8 +265,8 @@ pub(crate) fn is_obsolete(state: &EngineState, lost: &LostPoints) -> bool {
     let schema = state.schema.read();
     let tombstones = schema.tombstones(&lost.table.database).iter();
     let covering = tombstones.filter(|tombstone| {
-        tombstone.tombstone.series == SeriesPredicate::All
-            && tombstone.fields().is_none()
+        tombstone.tombstone.whole_range().is_some()
+            && tombstone.hidden_fields().is_none()
             && tombstone.applies_to_table(&lost.table)
             && tombstone.hides_versions(lost.versions)
     });

@@ -7,6 +7,7 @@
 //!
 //! 0. `ReplicationState::setting_aside`, held while untrusted files are set aside. `version_ceiling`, `checking_suspects`,
 //!    `FirstWrite::is_confirmed`, `FlushState::tiny_table_count` and `FileInventory::upload` have the same rank.
+//!    `ReservationState::turn` comes even before them.
 //! 1. `FlushState::running`, `RetentionState::running`, `SummaryStore::writing`, or a `CompactionClaim` on a table. Each
 //!    is held for one whole flush, retention pass, summary or compaction. `FileHandle::reading_spans` has the same rank.
 //! 2. `positions`, the WAL positions. It is held for each group commit, schema change, delete and freeze, and for each
@@ -99,6 +100,7 @@ mod first_write;
 mod flush;
 mod inventory;
 mod replication;
+mod reservation;
 mod retention;
 mod type_claims;
 
@@ -111,6 +113,7 @@ pub(crate) use flush::{FlushState, TinyTableCount};
 pub(crate) use inventory::{FileInventory, Orphans, Upload};
 pub use replication::Arrival;
 pub(crate) use replication::{ReplicationSource, ReplicationState};
+pub(crate) use reservation::ReservationState;
 pub(crate) use retention::RetentionState;
 pub(crate) use type_claims::{ClaimedTypes, TableClaims, TypeClaim, TypeClaims};
 
@@ -142,6 +145,7 @@ pub(crate) struct EngineState {
     pub positions: Mutex<EnginePositions>,
     pub flush: FlushState,
     pub deletes: DeleteQueue,
+    pub reservation: ReservationState,
     pub background_counters: BackgroundCounters,
     pub compaction: CompactionState,
     pub retention: RetentionState,
@@ -297,9 +301,10 @@ impl EngineState {
     }
 
     /// Returns true if a write may still arrive after a newer delete. Other nodes and migrations send such writes,
-    /// and one that has failed in the WAL may reappear at the next start.
+    /// and so may a reservation. One that has failed in the WAL may reappear at the next start.
     pub fn expects_late_writes(&self) -> bool {
         self.config.layout.keep_versions
+            || self.reservation.version.lock().is_some()
             || self.wal.check_writable().is_err()
             || self.schema.read().open_migration().is_ok()
     }

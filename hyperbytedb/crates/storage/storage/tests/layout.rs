@@ -42,7 +42,7 @@ const LEVELS: &[&[&str]] = &[
     ],
     &["anti_entropy", "inspect", "retention", "scrub", "summarize"],
     &["damage", "migration"],
-    &["merging"],
+    &["correction", "merging"],
     &["engine"],
     &["backup"],
     &["formats"],

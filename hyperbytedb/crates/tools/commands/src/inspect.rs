@@ -356,6 +356,7 @@ fn format_tombstones(database: &DatabaseReport, text: &mut String) {
             }
         };
         let series = match &tombstone.series {
+            _ if tombstone.spans.is_some() => ", corrected values of one series",
             SeriesPredicate::All => "",
             _ => ", some series",
         };

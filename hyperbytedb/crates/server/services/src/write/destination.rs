@@ -2,7 +2,9 @@
 
 use auth::{Forbidden, Identity};
 use replication::ConsistencyLevel;
-use storage::{Action, DatabasePin, MeasurementNames, OldNamePolicy, Schema, WriteOptions};
+use storage::{
+    Action, DatabasePin, MeasurementNames, OldNamePolicy, Reservation, Schema, WriteOptions,
+};
 
 use super::error::WriteError;
 
@@ -37,6 +39,16 @@ impl WriteDestination {
         let mut destination = Self::new(pin.name.clone(), policy, OldNamePolicy::Reject);
         destination.options.pin = Some(pin);
         destination
+    }
+
+    /// The destination of an import that gets a reserved version.
+    #[must_use]
+    pub fn reserved(reservation: &Reservation<'_>) -> Self {
+        let target = reservation.target();
+        Self {
+            options: reservation.write_options(),
+            ..Self::pinned(target.database.clone(), Some(target.policy.clone()))
+        }
     }
 
     /// Checks the write against the current privileges and names, and pins the database if necessary.

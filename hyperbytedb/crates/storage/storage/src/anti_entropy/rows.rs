@@ -15,9 +15,14 @@ use super::{TableSnapshot, hours_to_time_range};
 use crate::catalog::record::{ColumnDef, TableName};
 use crate::digest::series_hash;
 use crate::error::Result;
-use crate::read::series_merge::MergedBatch;
+use crate::read::series_merge::{
+    KeyFilter, MergedBatch, SeriesKeyFn, SeriesMergeSpec, SeriesMerger,
+};
 use crate::rows::Column;
 use crate::series::decode_key;
+use crate::series::filter::SeriesFilter;
+use crate::state::EngineState;
+use crate::table::Table;
 use crate::wal::{RowVersions, encode_rows};
 use crate::write::admit::policy_creation_version;
 use crate::write::dropped_fields::remove_empty_rows;
@@ -32,6 +37,28 @@ pub(crate) enum PointOrder {
     BySeries,
     /// As `BySeries`, but in one slice of time after the other if the range has evicted files.
     FewestDownloads,
+}
+
+/// The points of a table that an export reads.
+#[derive(Debug, Clone, Copy)]
+pub struct PointSelection<'a> {
+    pub time: TimeSpan,
+    /// `None` selects all series.
+    pub series: Option<&'a SeriesFilter>,
+    /// If not, the caller has flushed. That is better for a long export, which would keep the memtable's memory.
+    pub includes_memtable: bool,
+}
+
+impl PointSelection<'_> {
+    /// The flushed points of all series in an inclusive time range.
+    #[must_use]
+    pub fn flushed(time: TimeSpan) -> Self {
+        Self {
+            time,
+            series: None,
+            includes_memtable: false,
+        }
+    }
 }
 
 fn slices_of(snapshot: &TableSnapshot<'_>, time_range: TimeSpan) -> Vec<TimeSpan> {
@@ -93,15 +120,25 @@ pub(crate) fn visit_rows(
     Ok(())
 }
 
-/// Passes the points in an inclusive time range to `visit` until it returns false.
+/// Passes the selected points to `visit` until it returns false.
 pub(crate) fn visit_points(
-    snapshot: &TableSnapshot<'_>,
-    name: &TableName,
-    time_range: TimeSpan,
+    state: &EngineState,
+    table: &Table,
+    selection: PointSelection<'_>,
     order: PointOrder,
     memory_bytes_max: usize,
     visit: &mut dyn FnMut(PointTable) -> bool,
 ) -> Result<()> {
+    let snapshot = &TableSnapshot::with_sources(table, state, selection.includes_memtable);
+    let name = &table.name();
+    let time_range = selection.time;
+    let series_key: SeriesKeyFn<'_> = &|id| table.series_key(id);
+    let is_selected = |key: &[u8]| {
+        selection
+            .series
+            .is_none_or(|filter| filter.matches_key(key))
+    };
+
     let is_sliced = order == PointOrder::FewestDownloads
         && snapshot
             .files_within(time_range)
@@ -115,8 +152,19 @@ pub(crate) fn visit_points(
 
     for slice in slices {
         let files = snapshot.files_within(slice);
-        let mut merger = snapshot
-            .merge_rows(&files, slice, None)?
+        let runs: Vec<_> = snapshot
+            .runs
+            .iter()
+            .filter(|run| run.overlaps(slice))
+            .map(|run| (&*run.rows, series_key))
+            .collect();
+        let spec = SeriesMergeSpec {
+            runs: &runs,
+            filter: Some(&is_selected as KeyFilter<'_>),
+            ..snapshot.merge_spec(&files, slice)
+        };
+
+        let mut merger = SeriesMerger::new(spec)?
             .with_strict_limit((memory_bytes_max / EXPORT_BATCH_DIVISOR) as u64);
         while let Some(mut chunk) = merger.next_batch()? {
             chunk.rows = snapshot.multi_type_fields.cast(chunk.rows);

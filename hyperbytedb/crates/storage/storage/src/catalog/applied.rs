@@ -41,6 +41,10 @@ pub struct LastApplied {
     /// Information on the members, in the encoding of the consensus layer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<String>,
+    /// The Raft index at which a correction has last removed values, or tried to. It is 0 if corrections have only
+    /// written, and `None` if the cluster has had no correction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_removal: Option<u64>,
 }
 
 impl LastApplied {

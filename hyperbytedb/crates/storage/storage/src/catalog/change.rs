@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::catalog::database::PolicyChange;
 use crate::catalog::migration::MigrationStep;
 use crate::catalog::organization::OrganizationChange;
+use crate::catalog::part::CorrectionChange;
 use crate::catalog::record::{
     BackfillProgress, BackfillRange, ContinuousQuery, DeclaredType, MeasurementScope, Privilege,
     SeriesPredicate, Subscription,
@@ -130,6 +131,7 @@ pub enum SchemaChange {
     },
     Stream(StreamChange),
     Secret(SecretChange),
+    Correction(CorrectionChange),
 }
 
 impl SchemaChange {
@@ -142,6 +144,7 @@ impl SchemaChange {
                 | SchemaChange::Task { .. }
                 | SchemaChange::Stream(_)
                 | SchemaChange::Secret(_)
+                | SchemaChange::Correction(CorrectionChange::Announce | CorrectionChange::Flush)
         )
     }
 

@@ -7,6 +7,7 @@ use points::{FieldType, TimeSpan};
 use regex::Regex;
 use serde::{Deserialize, Serialize};
 
+use crate::catalog::part::TombstonePart;
 use crate::catalog::permission::{Permission, ResourceId};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
@@ -52,7 +53,7 @@ pub struct ColumnDef {
 pub struct DeclaredType(#[serde(with = "field_type")] pub FieldType);
 
 /// The measurements of a database that a delete applies to.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum MeasurementScope {
     All,
     One(String),
@@ -91,7 +92,7 @@ impl MeasurementScope {
 }
 
 /// The series that a delete applies to.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum SeriesPredicate {
     All,
     /// The tag has this value; a missing tag has the empty value.
@@ -159,6 +160,10 @@ pub struct Tombstone {
     pub min_time: i64,
     /// Nanoseconds, inclusive.
     pub max_time: i64,
+    /// Set by a correction. `min_time` and `max_time` then only enclose its spans. Ask [`Tombstone::kind`] what a
+    /// tombstone hides.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part: Option<TombstonePart>,
     /// Increases with each tombstone that this node receives.
     pub seq: u64,
     /// The position of the last WAL entry at the time this node received the tombstone.
@@ -174,8 +179,47 @@ fn is_zero(version: &Version) -> bool {
     *version == Version::ZERO
 }
 
+/// What a tombstone hides in its series.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TombstoneKind<'a> {
+    /// Whole points, throughout its time range.
+    Delete,
+    /// All values of these fields, which also lose their columns and their types.
+    DropFields(&'a [String]),
+    /// Single values. It never empties a whole time range, and never drops a column or a type.
+    Part(&'a TombstonePart),
+}
+
 impl Tombstone {
-    /// The times that it applies to.
+    #[inline]
+    #[must_use]
+    pub fn kind(&self) -> TombstoneKind<'_> {
+        match (&self.part, self.measurements.fields()) {
+            (Some(part), _) => TombstoneKind::Part(part),
+            (None, Some(fields)) => TombstoneKind::DropFields(fields),
+            (None, None) => TombstoneKind::Delete,
+        }
+    }
+
+    /// It hides no value with this version, or with a higher one.
+    #[inline]
+    #[must_use]
+    pub fn hides_below(&self) -> Version {
+        self.part.as_ref().map_or(self.version, |part| part.below)
+    }
+
+    /// The times in which it hides the values of all series; `None` if it selects series or single values.
+    #[must_use]
+    pub fn whole_range(&self) -> Option<TimeSpan> {
+        match self.kind() {
+            TombstoneKind::Delete | TombstoneKind::DropFields(_) => {
+                (self.series == SeriesPredicate::All).then(|| self.time_span())
+            }
+            TombstoneKind::Part(_) => None,
+        }
+    }
+
+    /// Encloses the times that it applies to.
     #[inline]
     #[must_use]
     pub fn time_span(&self) -> TimeSpan {
@@ -185,7 +229,7 @@ impl Tombstone {
     /// Returns true if it hides a value with this version, provided that series, time and field match.
     #[must_use]
     pub fn hides_version(&self, version: Version) -> bool {
-        if version >= self.version {
+        if version >= self.hides_below() {
             return false;
         }
         if version.is_migrated() {
@@ -212,7 +256,7 @@ impl Tombstone {
         self.floor == Version::ZERO
             && self.min_time == i64::MIN
             && self.max_time == i64::MAX
-            && self.measurements.fields().is_none()
+            && self.kind() == TombstoneKind::Delete
     }
 }
 

@@ -10,10 +10,10 @@ use super::database::Database;
 use super::file::FileEntry;
 use super::kind::RecordKind;
 use super::names::MeasurementNames;
-use super::record::{LastRun, TableName, Tombstone, User};
+use super::record::{LastRun, TableName, Tombstone, TombstoneKind, User};
 use super::{
-    CatalogIdentity, FORMAT_ALTERED, FORMAT_FIELD_DELETES, FORMAT_RENAME_RECORDS, FlushPosition,
-    GarbageRecord, TableRecord,
+    CatalogIdentity, FORMAT_ALTERED, FORMAT_CORRECTIONS, FORMAT_FIELD_DELETES,
+    FORMAT_RENAME_RECORDS, FlushPosition, GarbageRecord, TableRecord,
 };
 use crate::clock::trust::ClockRecord;
 use crate::error::{Result, StorageError};
@@ -120,6 +120,9 @@ impl CatalogTransaction {
 
     pub fn put_last_applied(&mut self, applied: &LastApplied) {
         self.put(RecordKind::Applied.key(), applied);
+        if applied.last_removal.is_some() {
+            self.format = self.format.max(FORMAT_CORRECTIONS);
+        }
     }
 
     /// Adds a result, which replaces the oldest one.
@@ -276,8 +279,10 @@ impl CatalogTransaction {
     pub fn put_tombstone(&mut self, database: &str, tombstone: &Tombstone) {
         let key = with_number(database_key(RecordKind::Tombstone, database), tombstone.seq);
         self.put(key, tombstone);
-        if tombstone.measurements.fields().is_some() {
-            self.format = self.format.max(FORMAT_FIELD_DELETES);
+        match tombstone.kind() {
+            TombstoneKind::Delete => {}
+            TombstoneKind::DropFields(_) => self.format = self.format.max(FORMAT_FIELD_DELETES),
+            TombstoneKind::Part(_) => self.format = self.format.max(FORMAT_CORRECTIONS),
         }
     }
 

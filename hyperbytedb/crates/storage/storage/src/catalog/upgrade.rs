@@ -62,6 +62,7 @@ impl Catalog {
                 series: old.series,
                 min_time: old.min_time,
                 max_time: old.max_time,
+                part: None,
                 seq,
                 wal_position,
             };

@@ -95,6 +95,7 @@ fn hide_all_below(version: Version) -> Result<DatabaseTombstone> {
         series: SeriesPredicate::All,
         min_time: i64::MIN,
         max_time: i64::MAX,
+        part: None,
         // No file counts as clean of it.
         seq: u64::MAX,
         wal_position: 0,

@@ -70,7 +70,10 @@ impl<'a> Throttle<'a> {
         let state = self.state;
         let bytes = state.flush.unflushed_bytes.load(Ordering::Relaxed);
         let is_full = bytes > state.config.cache_bytes_max / 4 * 3;
-        if !is_full && !state.flush.running.is_locked() {
+        // On a single node, a reservation holds the lock of the flushes too.
+        let is_flushing =
+            state.flush.running.is_locked() && state.reservation.version.lock().is_none();
+        if !is_full && !is_flushing {
             return Ok(false);
         }
         if !state.flush.has_failed.load(Ordering::Relaxed) {

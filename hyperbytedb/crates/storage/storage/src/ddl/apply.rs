@@ -13,14 +13,15 @@ use crate::catalog::applied::{AppliedResult, ChangeRejection, LastApplied};
 use crate::catalog::change::SchemaChange;
 use crate::catalog::database::PolicyChange;
 use crate::catalog::migration::{ChangeAuthor, MigrationStep};
+use crate::catalog::part::CorrectionChange;
 use crate::catalog::pin::DatabasePin;
 use crate::clock::Version;
 use crate::ddl::delete::DeleteRequest;
 use crate::ddl::late_drops::claim_recreated_values;
 use crate::ddl::measurement::drop_measurement;
 use crate::ddl::{
-    ChangeContext, backfill, continuous_query, database, delete, field, migration, organization,
-    policy, rename, subscription, user,
+    ChangeContext, backfill, continuous_query, correction, database, delete, field, migration,
+    organization, policy, rename, subscription, user,
 };
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -66,6 +67,7 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
         Organization(change) => organization::change_organization(state, context, change),
         Stream(change) => organization::change_streams(state, context, change),
         Secret(change) => organization::change_secrets(state, context, change),
+        Correction(change) => correction::apply_change(state, context, change),
         Task { id, change } => organization::change_task(state, context, *id, change),
         CreateDatabase { name, policy } => create_database(state, context, name, policy.as_ref()),
         DropDatabase { name } => database::drop_database(state, context, name),
@@ -247,9 +249,7 @@ fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRej
         }
         RaftEntryContent::Change(change) => {
             next.version = entry.version.max(min_version);
-            if change.affects_points() {
-                next.schema_index = entry.index;
-            }
+            record_change(&mut next, change);
             Some(change)
         }
     };
@@ -292,6 +292,21 @@ fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRej
     }
 
     Ok(rejection)
+}
+
+/// Notes in the new position which kind of change its entry has.
+fn record_change(next: &mut LastApplied, change: &SchemaChange) {
+    if change.affects_points() {
+        next.schema_index = next.index;
+    }
+
+    match change {
+        SchemaChange::Correction(CorrectionChange::Remove(_)) => {
+            next.last_removal = Some(next.index);
+        }
+        SchemaChange::Correction(_) => next.last_removal = next.last_removal.or(Some(0)),
+        _ => {}
+    }
 }
 
 /// The value of [`LastApplied::newest_purged`] after a purge. It is the same on every node, because none has discarded

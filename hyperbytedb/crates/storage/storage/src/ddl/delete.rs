@@ -24,6 +24,7 @@ use crate::ddl::resumed_cleanup::finish_cleanup;
 use crate::ddl::{ChangeContext, save_database};
 use crate::error::Result;
 use crate::series::select::SeriesSource;
+use crate::series::tag_index::SeriesSet;
 use crate::state::{Cleanup, EngineState, PendingDelete, WatchedTable};
 use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, MatchedSeries};
@@ -174,6 +175,7 @@ pub(crate) fn draft_tombstone(request: &DeleteRequest<'_>) -> Result<DatabaseTom
         series: request.series.clone(),
         min_time: request.time.first,
         max_time: request.time.last,
+        part: None,
         seq: 0,
         wal_position: 0,
     })
@@ -227,7 +229,7 @@ fn spares_tiny_tables(state: &EngineState, request: &DeleteRequest<'_>) -> bool 
 
 /// Asks for a flush, which frees the deleted points in memory and lets the tombstone go. A flush writes all databases,
 /// since the WAL has a single flushed position. So if others have points in memory, the delete waits for their flush.
-fn request_flush(state: &EngineState, database: &str, spares_tiny_tables: bool) {
+pub(super) fn request_flush(state: &EngineState, database: &str, spares_tiny_tables: bool) {
     let is_recent = |time| state.elapsed_since(time) < MIN_FLUSH_INTERVAL;
     let last_request = *state.flush.last_delete_request.lock();
     if last_request.is_some_and(is_recent) {
@@ -272,6 +274,9 @@ pub(crate) fn delete_cleanup_loop(state: &EngineState, deletes: &Receiver<Option
         }
         match &pending.cleanup {
             Cleanup::New { tombstone, tables } => run_new_cleanup(state, tombstone, tables),
+            Cleanup::Removal { tombstones, tables } => {
+                clean_up_after_removal(state, tombstones, tables)
+            }
             Cleanup::Resumed(cleanup) => finish_cleanup(state, cleanup),
         }
         state.deletes.complete(pending);
@@ -291,6 +296,35 @@ fn run_new_cleanup(
     if has_fully_deleted_file(tables) {
         state.retention.signal.notify();
     }
+    if has_file_with_deleted_type(tables) {
+        state.compaction.signal.notify();
+    }
+}
+
+/// The tombstones of a correction's step may be thousands, so each table is searched once for all of them.
+fn clean_up_after_removal(
+    state: &EngineState,
+    tombstones: &[Arc<DatabaseTombstone>],
+    tables: &[WatchedTable],
+) {
+    let outcome = tables.iter().try_for_each(|(table, watch)| {
+        let mut matched = SeriesSet::new();
+        for tombstone in tombstones {
+            if tombstone.applies_to_table(&table.stored_name) {
+                matched |= table.select(tombstone.filter());
+            }
+        }
+        remove_empty_series(state, table, watch, matched)
+    });
+
+    match outcome {
+        Ok(()) => tombstones.iter().for_each(|it| it.mark_index_cleaned()),
+        Err(error) => {
+            tracing::error!(%error, "cannot remove series without points after a correction; they are still listed");
+            tombstones.iter().for_each(|it| it.mark_cleanup_blocked());
+        }
+    }
+
     if has_file_with_deleted_type(tables) {
         state.compaction.signal.notify();
     }

@@ -65,7 +65,7 @@ pub(crate) fn free_field_types(
 ) -> Result<()> {
     let candidates: Vec<(ColumnId, Vec<Arc<FileHandle>>)> = {
         let inner = table.read();
-        let fields = tombstone.fields().unwrap_or_default().iter();
+        let fields = tombstone.dropped_fields().iter();
         let columns = fields.flat_map(|field| inner.field_columns(field));
         let candidates = columns.map(|id| {
             (
@@ -129,7 +129,7 @@ pub(crate) fn free_all_field_types(state: &EngineState, table: &Table) -> Result
         let inner = table.read();
         let tombstones = inner.tombstones.iter().map(|resolved| &resolved.definition);
         tombstones
-            .filter(|tombstone| tombstone.fields().is_some())
+            .filter(|tombstone| !tombstone.dropped_fields().is_empty())
             .cloned()
             .collect()
     };

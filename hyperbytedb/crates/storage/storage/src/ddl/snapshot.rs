@@ -338,12 +338,16 @@ fn retained_policies<'a>(
 }
 
 /// Returns a key that identifies a tombstone on all nodes. The version alone is not enough, because all tombstones of a
-/// migration run share one.
+/// migration run share one, and so do those of a correction's step.
 fn tombstone_key<'a>(database: &'a str, tombstone: &'a Tombstone) -> impl Hash + Eq + use<'a> {
     let range = (
         tombstone.policy.as_deref(),
         tombstone.min_time,
         tombstone.max_time,
     );
-    (database, tombstone.version, tombstone.floor, range)
+    let part = tombstone
+        .part
+        .as_ref()
+        .map(|part| (&tombstone.measurements, &tombstone.series, &part.fields));
+    (database, tombstone.version, tombstone.floor, range, part)
 }

@@ -7,8 +7,8 @@ use points::TimeSpan;
 use points::calendar::HOUR_NS;
 
 use crate::anti_entropy::{
-    DigestCell, DigestQuery, PointOrder, TableSnapshot, busy_hours, digest_cells, series_digests,
-    visit_points, visit_rows,
+    DigestCell, DigestQuery, PointOrder, PointSelection, TableSnapshot, busy_hours, digest_cells,
+    series_digests, visit_points, visit_rows,
 };
 use crate::catalog::record::TableName;
 use crate::clock::Version;
@@ -122,8 +122,9 @@ impl Engine {
         memory_bytes_max: usize,
         visit: &mut dyn FnMut(points::Table) -> bool,
     ) -> Result<()> {
+        let selection = PointSelection::flushed(time_range);
         let order = PointOrder::BySeries;
-        self.visit_points_in_order(table, time_range, order, memory_bytes_max, visit)
+        self.visit_points_in_order(table, selection, order, memory_bytes_max, visit)
     }
 
     /// Like [`Engine::visit_points`], for a caller that does not need each series in one piece. If the range has evicted
@@ -134,18 +135,18 @@ impl Engine {
     pub fn visit_points_with_fewest_downloads(
         &self,
         table: &Table,
-        time_range: TimeSpan,
+        selection: PointSelection<'_>,
         memory_bytes_max: usize,
         visit: &mut dyn FnMut(points::Table) -> bool,
     ) -> Result<()> {
         let order = PointOrder::FewestDownloads;
-        self.visit_points_in_order(table, time_range, order, memory_bytes_max, visit)
+        self.visit_points_in_order(table, selection, order, memory_bytes_max, visit)
     }
 
     fn visit_points_in_order(
         &self,
         table: &Table,
-        time_range: TimeSpan,
+        mut selection: PointSelection<'_>,
         order: PointOrder,
         memory_bytes_max: usize,
         visit: &mut dyn FnMut(points::Table) -> bool,
@@ -155,11 +156,11 @@ impl Engine {
         };
         self.check_complete(table)?;
         let cutoff = policy.cutoff(self.state.clock.now_ns());
-        let snapshot = TableSnapshot::new(table, &self.state);
+        selection.time.first = selection.time.first.max(cutoff);
         visit_points(
-            &snapshot,
-            &table.name(),
-            TimeSpan::new(time_range.first.max(cutoff), time_range.last),
+            &self.state,
+            table,
+            selection,
             order,
             memory_bytes_max,
             visit,
@@ -224,11 +225,14 @@ impl Engine {
     }
 
     /// Returns the position of the last entry in this node's WAL, and a new version that is higher than all existing
-    /// versions and lower than all future ones.
+    /// versions and lower than all future ones. During a reservation, it returns the reserved version instead, because
+    /// a write with that version may still come.
     #[must_use]
     pub fn write_position(&self) -> (u64, Version) {
         let positions = self.state.positions.lock();
-        (positions.visible, self.state.clock.next())
+        let reserved = *self.state.reservation.version.lock();
+        let version = reserved.unwrap_or_else(|| self.state.clock.next());
+        (positions.visible, version)
     }
 
     /// Closes the gaps of a WAL after the missing points have arrived by other means. A crash before the next flush

@@ -4,11 +4,12 @@ use crate::catalog::applied::{ChangeRejection, LastApplied};
 use crate::catalog::change::SchemaChange;
 use crate::catalog::database::Policy;
 use crate::catalog::organization::OrganizationChange;
+use crate::catalog::part::CorrectionChange;
 use crate::catalog::pin::DatabasePin;
 use crate::catalog::record::{LastRun, MeasurementScope, SeriesPredicate, TableName};
 use crate::catalog::snapshot::SchemaSnapshot;
 use crate::clock::Version;
-use crate::ddl::apply::RaftEntry;
+use crate::ddl::apply::{RaftEntry, RaftEntryContent};
 use crate::ddl::shortening::describe_shortening;
 use crate::ddl::{self, ChangeContext};
 use crate::engine::Engine;
@@ -189,6 +190,14 @@ impl Engine {
     /// # Errors
     /// When this node cannot apply the change now; the caller must retry the same entry.
     pub fn apply(&self, entry: &RaftEntry) -> Result<Option<ChangeRejection>> {
+        let flush = RaftEntryContent::Change(SchemaChange::Correction(CorrectionChange::Flush));
+        if entry.content == flush
+            && let Err(error) = self.flush()
+        {
+            // The entry must not hold up all later ones, which may free the disk.
+            tracing::warn!(%error, "cannot flush for a correction; the S3 mirror may lack moved points until the next flush");
+        }
+
         let rejection = ddl::apply::apply(&self.state, entry)?;
         // A delete is how an operator accepts the loss of a file.
         quarantine::forget_obsolete_losses(&self.state)?;

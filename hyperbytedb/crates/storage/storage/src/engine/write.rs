@@ -12,9 +12,9 @@ use crate::engine::Engine;
 use crate::error::{Result, StorageError};
 use crate::wal::WriteOrigin;
 use crate::write::admit::{Admission, admit};
-use crate::write::backpressure::{Waiter, wait_for_capacity};
+use crate::write::backpressure::{Waiter, check_disks, wait_for_capacity};
 use crate::write::group_commit::{CommitRequest, PendingEntry, WriteReport};
-use crate::write::target::{FloatFields, MigratedWrite, OldNamePolicy, WriteTarget};
+use crate::write::target::{FloatFields, MigratedWrite, OldNamePolicy, ReservedWrite, WriteTarget};
 use crate::write::validate::RejectedPoints;
 
 /// A request to write points.
@@ -48,6 +48,8 @@ pub struct WriteOptions {
     pub ignores_write_window: bool,
     /// Gives the points a lower version than any client write or delete on this node.
     pub migrated: Option<MigratedWrite>,
+    /// Gives the points the version of a reservation, which also makes them durable.
+    pub reserved: Option<ReservedWrite>,
     /// Makes the points durable before the write returns, regardless of the `sync` setting.
     pub force_sync: bool,
 }
@@ -68,12 +70,19 @@ impl Engine {
     /// When the database or policy does not exist, memory or a disk is full, or the WAL cannot be written. In these
     /// cases nothing is stored.
     pub async fn write(&self, request: WriteRequest) -> Result<WriteReport> {
-        wait_for_capacity(&self.state, Waiter::Write).await?;
+        let is_reserved = request.options.reserved.is_some();
+        if is_reserved {
+            // The memtables would wait for a flush, and that for the end of the reservation.
+            check_disks(&self.state)?;
+        } else {
+            wait_for_capacity(&self.state, Waiter::Write).await?;
+        }
         if request.origin == WriteOrigin::Local {
             self.state.note_local_write()?;
         }
         // Migrated points must be durable before their shard is recorded as verified.
         let force_sync = request.options.force_sync
+            || is_reserved
             || matches!(request.options.migrated, Some(MigratedWrite::Run(_)));
         let (commit, stored) = match self.admit_request(request)? {
             Admission::Rejected(rejected) => {
@@ -120,6 +129,9 @@ impl Engine {
             .is_some_and(|created| created != target.policy.created)
         {
             return Err(StorageError::DatabaseReplaced(database));
+        }
+        if let Some(reserved) = options.reserved {
+            target.use_reserved_version(reserved)?;
         }
         target.widen_integers |= options.widen_integers;
         target.expected_floats = options.expected_floats;

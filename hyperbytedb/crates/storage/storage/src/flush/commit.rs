@@ -160,7 +160,7 @@ fn remove_dropped_columns(
     tombstone: &DatabaseTombstone,
     changes: &mut CatalogTransaction,
 ) {
-    if tombstone.fields().is_none() && !tombstone.tombstone.is_replacement() {
+    if tombstone.dropped_fields().is_empty() && !tombstone.tombstone.is_replacement() {
         return;
     }
     for table in schema.affected_tables(database, tombstone) {

@@ -88,6 +88,9 @@ pub struct TombstoneReport {
     pub min_time: i64,
     /// Inclusive.
     pub max_time: i64,
+    /// For a correction, the number of time spans in which it hides values of its one series.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spans: Option<usize>,
     /// The number of files in which it may still hide points.
     pub files: u64,
     pub bytes: u64,
@@ -258,6 +261,7 @@ fn tombstone_report(
         series,
         min_time,
         max_time,
+        part,
         ..
     } = tombstone.tombstone.clone();
     TombstoneReport {
@@ -267,6 +271,7 @@ fn tombstone_report(
         series,
         min_time,
         max_time,
+        spans: part.map(|part| part.spans.as_slice().len()),
         files,
         bytes,
     }

@@ -3,6 +3,8 @@
 //! The index selects the series, so the work does not grow with the other series of the table. The points are halved
 //! until their rows fit into memory, which also skips the times between distant points.
 
+use std::collections::HashMap;
+
 use points::TimeSpan;
 
 use crate::error::Result;
@@ -17,25 +19,71 @@ const PIECE_BYTES_MAX: u64 = 8 << 20;
 /// Up to this many rows of a file are counted exactly, by reading their times.
 const COUNTED_ROWS_MAX: u64 = 1 << 16;
 
-/// Points of one series.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct SeriesPoints<'a> {
-    pub series: SeriesId,
+/// Points of the series with one key.
+pub(crate) struct KeyPoints {
+    pub key: Vec<u8>,
     /// Ascending and distinct.
-    pub times: &'a [i64],
+    pub times: Vec<i64>,
+}
+
+impl KeyPoints {
+    /// The span from the first time of any series to the last; `None` if there are no points.
+    pub fn hull(points: &[Self]) -> Option<TimeSpan> {
+        points
+            .iter()
+            .filter_map(|it| Some(TimeSpan::new(*it.times.first()?, *it.times.last()?)))
+            .reduce(TimeSpan::hull)
+    }
+}
+
+/// Takes a piece of rows, and for the id of each series its position among the wanted ones.
+type VisitPiece<'a> = &'a mut dyn FnMut(Rows, &HashMap<SeriesId, usize>) -> Result<()>;
+
+#[derive(Debug, Clone, Copy)]
+struct SeriesPoints<'a> {
+    series: SeriesId,
+    times: &'a [i64],
 }
 
 impl ReadView {
-    /// Passes merged rows to `visit` that include all of `points` which exist. Their values are as they were written,
-    /// so a field may have several columns, and no cast hides a value. `columns` must be sorted.
+    /// Passes merged rows to `visit` that include all of `wanted` which exist. Their values are as they were written,
+    /// so a field may have several columns, and no cast hides a value. Within one piece, no row of a series is left out
+    /// between its first and its last. `columns` must be sorted.
     ///
     /// # Errors
-    /// When a file is missing or corrupt.
-    pub(crate) fn look_up_points(
+    /// When a file is missing or corrupt, or `visit` fails.
+    pub(crate) fn look_up_keys(
+        &self,
+        wanted: &[KeyPoints],
+        columns: &[ColumnId],
+        visit: VisitPiece<'_>,
+    ) -> Result<()> {
+        self.check_indexed(self.time)?;
+
+        // A series that has entered the index since has no points in the view, and its tombstones do not know the id.
+        let positions: HashMap<SeriesId, usize> = (wanted.iter().enumerate())
+            .filter_map(|(position, it)| Some((self.table.find_series(&it.key)?, position)))
+            .filter(|(id, _)| *id < self.first_unknown_series)
+            .collect();
+
+        let mut points: Vec<SeriesPoints<'_>> = positions
+            .iter()
+            .map(|(id, position)| SeriesPoints {
+                series: *id,
+                times: &wanted[*position].times,
+            })
+            .collect();
+        // Neighbours in this order share the pages of a file.
+        points.sort_unstable_by_key(|it| &wanted[positions[&it.series]].key);
+
+        self.look_up_points(&points, columns, &mut |rows| visit(rows, &positions))
+    }
+
+    fn look_up_points(
         &self,
         points: &[SeriesPoints<'_>],
         columns: &[ColumnId],
-        visit: &mut dyn FnMut(Rows),
+        visit: &mut dyn FnMut(Rows) -> Result<()>,
     ) -> Result<()> {
         let spans = points
             .iter()
@@ -52,8 +100,7 @@ impl ReadView {
 
         let is_one_point = points.len() == 1 && time.first == time.last;
         if bytes <= PIECE_BYTES_MAX || is_one_point {
-            visit(view.merge_stored_columns(time, columns)?);
-            return Ok(());
+            return visit(view.merge_stored_columns(time, columns)?);
         }
 
         for half in halve(points) {

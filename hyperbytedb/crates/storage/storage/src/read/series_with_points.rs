@@ -1,6 +1,7 @@
 //! Finds the series that have a point in a range of time.
 
 use std::cmp::Reverse;
+use std::ops::Range;
 use std::sync::Arc;
 
 use points::TimeSpan;
@@ -26,6 +27,9 @@ use crate::table::tombstone::{DatabaseTombstone, Tombstones};
 const BATCH_ROWS: u64 = 1 << 16;
 const BATCH_BYTES: u64 = 16 << 20;
 
+/// Tombstones are selected for this many rows at once. A correction leaves hundreds in one series, each for a short time.
+const CHECKED_ROWS: usize = 4096;
+
 /// Looking up one series in a footer or a run takes as long as going through this many of its series or rows.
 const LOOKUP_RATIO: u64 = 32;
 /// The steps of an [`IndexBudget`] to open a file, and to parse each series in its footer.
@@ -42,7 +46,7 @@ impl ReadView {
     #[must_use]
     pub fn has_dropped_values_in_files(&self) -> bool {
         self.tombstones.iter().any(|tombstone| {
-            tombstone.definition.fields().is_some()
+            tombstone.definition.hidden_fields().is_some()
                 && self
                     .files
                     .iter()
@@ -159,8 +163,9 @@ impl PointSources<'_> {
         // A few series are looked up; for many, it is faster to go through the run.
         let use_lookup = candidates.len() < run.rows.len() as u64 / LOOKUP_RATIO;
         let mut tombstones = self.tombstones.iter();
-        let drops_field = tombstones
-            .any(|resolved| resolved.definition.fields().is_some() && resolved.applies_to_run(run));
+        let drops_field = tombstones.any(|resolved| {
+            resolved.definition.hidden_fields().is_some() && resolved.applies_to_run(run)
+        });
         for series_rows in run.series_rows(use_lookup.then_some(candidates)) {
             let id = series_rows.series;
             let range = series_rows.rows();
@@ -181,23 +186,38 @@ impl PointSources<'_> {
     /// Returns true if one of the rows is in the time range and not deleted. The rows belong to one series and are
     /// sorted by time.
     fn has_visible_row(&self, rows: &Rows, id: SeriesId, from: usize, to: usize) -> bool {
-        let first = from + rows.times[from..to].partition_point(|time| *time < self.time.first);
-        let mut candidates = (first..to).take_while(|row| rows.times[*row] <= self.time.last);
-        let tombstones = self.tombstones.for_series(id);
-        candidates.any(|row| !tombstones.hides(id, rows.times[row], rows.version(row)))
+        self.any_row(rows, id, from..to, |tombstones, row| {
+            !tombstones.hides(id, rows.times[row], rows.version(row))
+        })
     }
 
     /// Like [`PointSources::has_visible_row`], but also requires a value whose field was not dropped. `rows` must hold
     /// all columns.
     fn has_visible_value(&self, rows: &Rows, id: SeriesId, from: usize, to: usize) -> bool {
-        let tombstones = self.tombstones.for_series(id);
-        let mut candidates = (from..to).filter(|row| self.time.contains(rows.times[*row]));
-        candidates.any(|row| {
+        self.any_row(rows, id, from..to, |tombstones, row| {
             let time = rows.times[row];
             rows.columns.iter().any(|column| {
                 let version = rows.value_version(column, row);
                 column.values.is_valid(row) && !tombstones.hides_value(column.id, id, time, version)
             })
+        })
+    }
+
+    /// Tests those rows of a series that are in the time range, each with the tombstones that may hide it.
+    fn any_row(
+        &self,
+        rows: &Rows,
+        id: SeriesId,
+        range: Range<usize>,
+        is_visible: impl Fn(&Tombstones, usize) -> bool,
+    ) -> bool {
+        let range = rows.clip_to_time(range, self.time);
+        let of_series = self.tombstones.for_series(id);
+
+        range.clone().step_by(CHECKED_ROWS).any(|first| {
+            let end = range.end.min(first + CHECKED_ROWS);
+            let nearby = of_series.within(TimeSpan::new(rows.times[first], rows.times[end - 1]));
+            (first..end).any(|row| is_visible(&nearby, row))
         })
     }
 
@@ -246,8 +266,9 @@ impl PointSources<'_> {
     ) -> Result<()> {
         let footer = self.data_files.footer(file)?;
         let dropped = self.tombstones.iter().map(|resolved| &resolved.definition);
-        let dropped = dropped
-            .filter(|tombstone| tombstone.fields().is_some() && tombstone.applies_to_file(file));
+        let dropped = dropped.filter(|tombstone| {
+            tombstone.hidden_fields().is_some() && tombstone.applies_to_file(file)
+        });
         let dropped: Vec<&Arc<DatabaseTombstone>> = dropped.collect();
 
         // If a remaining field has no nulls, every row has a visible value.

@@ -362,11 +362,11 @@ impl ReadView {
         self.keep_empty_rows = true;
     }
 
-    /// Returns true if sources may still hold values of a dropped field, and so points that have no value left.
+    /// Returns true if sources may still hold values that were deleted by their field, and so points that have no value left.
     #[must_use]
     pub fn has_dropped_fields(&self) -> bool {
         let mut tombstones = self.tombstones.iter();
-        tombstones.any(|tombstone| tombstone.definition.fields().is_some())
+        tombstones.any(|tombstone| tombstone.definition.hidden_fields().is_some())
     }
 
     /// All series that may have rows in the view.

@@ -90,7 +90,7 @@ impl ReadView {
         let definition = &resolved.definition;
         // Readers skip the whole column of a field that was dropped after the file was written, so it needs no merge.
         let drops_whole_column = |file: &FileHandle| {
-            definition.fields().is_some() && definition.hides_versions(file.versions())
+            !definition.dropped_fields().is_empty() && definition.hides_versions(file.versions())
         };
         let files = self
             .files

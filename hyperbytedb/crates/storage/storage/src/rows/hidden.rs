@@ -34,7 +34,7 @@ pub struct Hidden {
     pub rows: Vec<Range<usize>>,
     /// For each column that has other deleted values, a flag for each row.
     values: Vec<(ColumnId, Vec<bool>)>,
-    /// Whether a field was dropped. Readers skip its column, so rows may have no value left.
+    /// Whether a tombstone names fields. Readers skip the column of a dropped one, so rows may have no value left.
     pub has_dropped_fields: bool,
 }
 

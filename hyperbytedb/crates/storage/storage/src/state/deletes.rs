@@ -31,6 +31,11 @@ pub(crate) enum Cleanup {
         tombstone: Arc<DatabaseTombstone>,
         tables: Vec<WatchedTable>,
     },
+    /// Follows one step of a correction.
+    Removal {
+        tombstones: Vec<Arc<DatabaseTombstone>>,
+        tables: Vec<WatchedTable>,
+    },
     /// Follows all deletes from before the start.
     Resumed(ResumedCleanup),
 }
@@ -73,6 +78,15 @@ impl DeleteQueue {
         timeout: Duration,
     ) {
         self.schedule(Cleanup::New { tombstone, tables }, timeout);
+    }
+
+    /// Schedules the index cleanup of a correction's step, and does not wait.
+    pub fn schedule_after_removal(
+        &self,
+        tombstones: Vec<Arc<DatabaseTombstone>>,
+        tables: Vec<WatchedTable>,
+    ) {
+        self.schedule(Cleanup::Removal { tombstones, tables }, Duration::ZERO);
     }
 
     /// Schedules what a start has left undone. It does not wait, because the thread is not running yet.

@@ -124,7 +124,7 @@ impl TableInner {
         tombstone: &DatabaseTombstone,
         stale_files: &[(ColumnId, u64)],
     ) {
-        for field in tombstone.fields().unwrap_or_default() {
+        for field in tombstone.dropped_fields() {
             let ids = self.columns_by_field.remove(field).unwrap_or_default();
             let (retained, dropped): (Vec<_>, Vec<_>) = ids
                 .into_iter()

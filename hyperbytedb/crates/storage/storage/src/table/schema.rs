@@ -15,7 +15,9 @@ use crate::catalog::database::Database;
 use crate::catalog::migration::Migration;
 use crate::catalog::organization::Organization;
 use crate::catalog::pin::DatabasePin;
-use crate::catalog::record::{MeasurementScope, PolicyName, SeriesPredicate, TableName, User};
+use crate::catalog::record::{
+    MeasurementScope, PolicyName, SeriesPredicate, TableName, TombstoneKind, User,
+};
 use crate::error::{MigrationError, Result, StorageError};
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
@@ -372,8 +374,17 @@ impl Schema {
         for table in self.affected_tables(database, tombstone) {
             table.write().push_tombstone(tombstone.clone(), None);
         }
-        let tombstones = self.tombstones.entry(database.to_string()).or_default();
-        tombstones.push(tombstone.clone());
+        self.list_tombstones(database, std::slice::from_ref(tombstone));
+    }
+
+    /// Adds tombstones to a database. The caller adds them to its tables before it releases the schema.
+    pub(crate) fn list_tombstones(
+        &mut self,
+        database: &str,
+        tombstones: &[Arc<DatabaseTombstone>],
+    ) {
+        let listed = self.tombstones.entry(database.to_string()).or_default();
+        listed.extend_from_slice(tombstones);
     }
 
     /// The sequence numbers of the database's tombstones that `later` makes redundant. Removing them keeps a recurring
@@ -381,6 +392,11 @@ impl Schema {
     #[must_use]
     pub fn tombstones_covered_by(&self, database: &str, later: &DatabaseTombstone) -> Vec<u64> {
         let later = &later.tombstone;
+        match later.kind() {
+            TombstoneKind::Delete | TombstoneKind::DropFields(_) => {}
+            TombstoneKind::Part(_) => return Vec::new(),
+        }
+
         let is_covered = |tombstone: &&Arc<DatabaseTombstone>| {
             let tombstone = &tombstone.tombstone;
             let is_same_run = later.is_replacement() && tombstone.version == later.version;

@@ -10,6 +10,9 @@
 //! set of series ids (`ResolvedTombstone`) when the tombstone arrives or the table is created or loaded, and extends
 //! the set as series are added. `search` then finds the hidden rows of a source without comparing any tags.
 //!
+//! The tombstone of a correction has a **part**, which narrows it to some times of one series, and to the versions that
+//! the correction has compared (`catalog::part`). Its life is the same.
+//!
 //! # Life cycle
 //!
 //! 1. `ddl::delete` commits the tombstone to the catalog and adds it to the tables, between two group commits. From
@@ -39,7 +42,7 @@ use regex::Regex;
 use self::search::Match;
 use crate::catalog::file::FileEntry;
 use crate::catalog::names::MeasurementNames;
-use crate::catalog::record::{ColumnDef, MeasurementScope, SeriesPredicate, TableName, Tombstone};
+use crate::catalog::record::{ColumnDef, MeasurementScope, TableName, Tombstone, TombstoneKind};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::files::FileHandle;
@@ -128,34 +131,47 @@ impl DatabaseTombstone {
     pub fn applies_to_entry(&self, file: &FileEntry, clean_seq: u64) -> bool {
         let tombstone = &self.tombstone;
         clean_seq < tombstone.seq
-            && file.min_version < tombstone.version
+            && file.min_version < tombstone.hides_below()
             && (file.max_version >= tombstone.floor || !file.min_version.is_migrated())
             && file.min_time <= tombstone.max_time
             && file.max_time >= tombstone.min_time
-            && (self.fields().is_none()
+            && (self.hidden_fields().is_none()
                 || file
                     .columns
                     .iter()
                     .any(|column| self.applies_to_field(&column.name)))
     }
 
-    /// The dropped fields; `None` if it hides whole points.
+    /// The fields in which it hides values; `None` if it hides whole points.
     #[must_use]
-    pub fn fields(&self) -> Option<&[String]> {
-        self.tombstone.measurements.fields()
+    pub fn hidden_fields(&self) -> Option<&[String]> {
+        match self.tombstone.kind() {
+            TombstoneKind::Delete => None,
+            TombstoneKind::DropFields(fields) => Some(fields),
+            TombstoneKind::Part(part) => part.fields.as_deref(),
+        }
+    }
+
+    /// The fields whose columns and types it drops. Only `DROP FIELD` has any.
+    #[must_use]
+    pub fn dropped_fields(&self) -> &[String] {
+        match self.tombstone.kind() {
+            TombstoneKind::DropFields(fields) => fields,
+            TombstoneKind::Delete | TombstoneKind::Part(_) => &[],
+        }
     }
 
     /// Returns true if it may hide values of a field.
     #[must_use]
     pub fn applies_to_field(&self, field: &str) -> bool {
-        let fields = self.fields();
+        let fields = self.hidden_fields();
         fields.is_none_or(|fields| fields.iter().any(|name| name == field))
     }
 
     /// Returns true if it drops `field` and hides every version in the range `versions`. Series and time are ignored.
     #[must_use]
     pub fn drops_field(&self, field: &str, versions: (Version, Version)) -> bool {
-        self.fields().is_some() && self.hides_versions(versions) && self.applies_to_field(field)
+        self.dropped_fields().iter().any(|name| name == field) && self.hides_versions(versions)
     }
 
     /// Returns true if it hides all versions from the oldest to the newest.
@@ -173,9 +189,10 @@ impl DatabaseTombstone {
     /// Returns true if it hides a value with this time and version, provided that the series matches.
     #[must_use]
     pub fn hides_at(&self, time: i64, version: Version) -> bool {
-        self.tombstone.hides_version(version)
-            && time >= self.tombstone.min_time
-            && time <= self.tombstone.max_time
+        let tombstone = &self.tombstone;
+        tombstone.time_span().contains(time)
+            && tombstone.hides_version(version)
+            && (tombstone.part.as_ref()).is_none_or(|part| part.spans.contains(time))
     }
 
     /// Records that the series that this delete left without points have been removed from the index.
@@ -202,14 +219,13 @@ impl DatabaseTombstone {
     /// The inclusive time range in which it hides every point of a file. `None` unless it covers all series, and all
     /// fields and versions in the file.
     fn fully_hidden_range(&self, file: &FileHandle) -> Option<TimeSpan> {
-        let tombstone = &self.tombstone;
-        let covers_all = tombstone.series == SeriesPredicate::All
-            && file
-                .columns
-                .iter()
-                .all(|column| self.applies_to_field(&column.name));
+        let range = self.tombstone.whole_range()?;
+        let covers_all = file
+            .columns
+            .iter()
+            .all(|column| self.applies_to_field(&column.name));
         (covers_all && self.hides_versions(file.versions()) && self.applies_to_file(file))
-            .then_some(tombstone.time_span())
+            .then_some(range)
     }
 }
 
@@ -272,7 +288,7 @@ impl MatchedSeries {
 pub struct ResolvedTombstone {
     pub definition: Arc<DatabaseTombstone>,
     matched: MatchedSeries,
-    /// The columns of dropped fields.
+    /// The columns of its fields, unless it hides whole points.
     columns: Vec<ColumnId>,
 }
 
@@ -309,14 +325,20 @@ impl ResolvedTombstone {
     pub fn applies_to_run(&self, run: &SortedRun) -> bool {
         let tombstone = &self.definition.tombstone;
         let mut columns = run.rows.columns.iter();
-        run.min_version < tombstone.version
+        run.min_version < tombstone.hides_below()
             && run.min_time <= tombstone.max_time
             && run.max_time >= tombstone.min_time
             && columns.any(|column| self.applies_to_column(column.id))
     }
 
     fn applies_to_column(&self, column: ColumnId) -> bool {
-        self.definition.fields().is_none() || self.columns.contains(&column)
+        self.definition.hidden_fields().is_none() || self.columns.contains(&column)
+    }
+
+    /// Returns true if it names the field of a column, which it does not know yet.
+    fn lacks_column(&self, id: ColumnId, column: &ColumnDef) -> bool {
+        let fields = self.definition.hidden_fields().unwrap_or_default();
+        fields.contains(&column.name) && !self.columns.contains(&id)
     }
 
     fn as_match(&self) -> Match<'_> {
@@ -348,20 +370,20 @@ impl Tombstones {
         columns: &[ColumnDef],
     ) {
         if !self.contains(&tombstone) {
-            let resolved = ResolvedTombstone::new(tombstone, matched, index);
-            self.0.push(Arc::new(resolved));
+            let mut resolved = ResolvedTombstone::new(tombstone, matched, index);
             for (id, column) in (0..).zip(columns) {
-                self.add_column(id, column);
+                if resolved.lacks_column(id, column) {
+                    resolved.columns.push(id);
+                }
             }
+            self.0.push(Arc::new(resolved));
         }
     }
 
-    /// Registers a column with the tombstones that drop its field.
+    /// Registers a column with the tombstones that name its field.
     pub fn add_column(&mut self, id: ColumnId, column: &ColumnDef) {
         for resolved in &mut self.0 {
-            let is_dropped = resolved.definition.fields().is_some()
-                && resolved.definition.applies_to_field(&column.name);
-            if is_dropped && !resolved.columns.contains(&id) {
+            if resolved.lacks_column(id, column) {
                 // A view may share the tombstone, and must not see the change.
                 Arc::make_mut(resolved).columns.push(id);
             }
@@ -482,20 +504,30 @@ impl Tombstones {
         Self(matching.cloned().collect())
     }
 
+    /// Those that may apply to a time range.
+    #[must_use]
+    pub fn within(&self, time: TimeSpan) -> Self {
+        let overlapping = self
+            .0
+            .iter()
+            .filter(|it| it.definition.tombstone.time_span().overlaps(time));
+        Self(overlapping.cloned().collect())
+    }
+
     /// Returns true if a point with this version was deleted with all its fields. Tests every tombstone.
     #[must_use]
     pub fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool {
         let mut tombstones = self
             .0
             .iter()
-            .filter(|resolved| resolved.definition.fields().is_none());
+            .filter(|resolved| resolved.definition.hidden_fields().is_none());
         tombstones.any(|resolved| {
             resolved.definition.hides_at(time, version)
                 && resolved.matched_series().contains(series)
         })
     }
 
-    /// Like [`Tombstones::hides`], for one value, whose field may have been dropped too.
+    /// Like [`Tombstones::hides`], for one value, which may also be hidden without its point.
     #[must_use]
     pub fn hides_value(
         &self,

@@ -7,7 +7,7 @@
 //! | 0 | 1 | format, 2 |
 //! | 1 | 8 | version |
 //! | 9 | 1 | flags: 1 replicated, 2 forwarded without its original version |
-//! | 10 | 1 | kind: 1 batch, 2 rows with versions, 3 marker, 4 migrated batch |
+//! | 10 | 1 | kind: 1 batch, 2 rows with versions, 3 marker, 4 batch with an earlier version |
 //! | 11 | 8 | origin node |
 //! | 19 | 8 | id of the origin's WAL |
 //! | 27 | 8 | position in the origin's WAL |
@@ -30,8 +30,9 @@
 //! The older format 1 consists of the format, version, flags and origin node, followed by the names and the batch.
 //! Recovery, replication and the flush rely only on the encoded entry.
 //!
-//! The payload of a migrated batch begins with the version of its rows (8 bytes), which is far below that of the entry.
-//! The entry's version still says when it was accepted, and whether that was before its policy was dropped.
+//! The payload of kind 4 begins with the version of its rows (8 bytes), which is below that of the entry. A migration
+//! writes such batches, and so does a reservation. The entry's version still says when it was accepted, and whether that
+//! was before its policy was dropped.
 
 use points::Batch;
 use points::codec::{decode_numbers, encode_numbers};
@@ -57,7 +58,7 @@ const FLAG_FORWARDED: u8 = 2;
 const KIND_BATCH: u8 = 1;
 const KIND_ROWS: u8 = 2;
 const KIND_MARKER: u8 = 3;
-const KIND_MIGRATED: u8 = 4;
+const KIND_EARLIER: u8 = 4;
 
 /// The origin of a write, which decides how conflicts are handled.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,8 +113,8 @@ pub struct EntryHeader {
     pub is_marker: bool,
     /// The rows of the batch have their own versions.
     pub has_versions: bool,
-    /// The version of the rows of a migrated batch.
-    pub migrated_version: Option<Version>,
+    /// The version of the rows, if a migration or a reservation has chosen it.
+    pub earlier_version: Option<Version>,
     pub origin: WalPosition,
 }
 
@@ -132,7 +133,7 @@ impl EntryHeader {
     /// The version of the rows, unless each has its own.
     #[must_use]
     pub fn row_version(&self) -> Version {
-        self.migrated_version.unwrap_or(self.stamp.version)
+        self.earlier_version.unwrap_or(self.stamp.version)
     }
 }
 
@@ -166,7 +167,7 @@ fn header_bytes(header: &EntryHeader, flags: u8) -> Vec<u8> {
     out[KIND_OFFSET] = match (header.is_marker, header.has_versions) {
         (true, _) => KIND_MARKER,
         (false, true) => KIND_ROWS,
-        (false, false) if header.migrated_version.is_some() => KIND_MIGRATED,
+        (false, false) if header.earlier_version.is_some() => KIND_EARLIER,
         (false, false) => KIND_BATCH,
     };
     let origin = header.origin;
@@ -178,13 +179,13 @@ fn header_bytes(header: &EntryHeader, flags: u8) -> Vec<u8> {
     out
 }
 
-/// Encodes the header and batch of an entry, without its stamp. `migrated_version` is the version of migrated rows.
+/// Encodes the header and batch of an entry, without its stamp. `earlier_version` is as in [`EntryHeader`].
 #[must_use]
 pub fn encode_entry(
     database: &str,
     policy: &str,
     origin: WriteOrigin,
-    migrated_version: Option<Version>,
+    earlier_version: Option<Version>,
     batch: &Batch,
 ) -> Vec<u8> {
     let payload = batch.encode();
@@ -199,13 +200,13 @@ pub fn encode_entry(
             node,
             ..WalPosition::default()
         },
-        migrated_version,
+        earlier_version,
         ..EntryHeader::default()
     };
     let mut out = header_bytes(&header, flags);
     out.reserve(payload.len() + database.len() + policy.len() + 16);
     push_names(&mut out, database, policy);
-    if let Some(version) = migrated_version {
+    if let Some(version) = earlier_version {
         out.extend_from_slice(&version.0.to_le_bytes());
     }
     out.extend_from_slice(&payload);
@@ -359,7 +360,7 @@ pub fn decode_header(entry: &[u8]) -> Option<EntryHeader> {
             replicated,
             is_marker: false,
             has_versions: false,
-            migrated_version: None,
+            earlier_version: None,
             origin: WalPosition {
                 node,
                 ..WalPosition::default()
@@ -368,11 +369,11 @@ pub fn decode_header(entry: &[u8]) -> Option<EntryHeader> {
     }
 
     let kind = *entry.get(KIND_OFFSET)?;
-    if !(KIND_BATCH..=KIND_MIGRATED).contains(&kind) {
+    if !(KIND_BATCH..=KIND_EARLIER).contains(&kind) {
         return None;
     }
-    let migrated_version = match kind {
-        KIND_MIGRATED => Some(Version(read_u64(split_names(entry)?.2, 0)?)),
+    let earlier_version = match kind {
+        KIND_EARLIER => Some(Version(read_u64(split_names(entry)?.2, 0)?)),
         _ => None,
     };
 
@@ -385,7 +386,7 @@ pub fn decode_header(entry: &[u8]) -> Option<EntryHeader> {
         replicated,
         is_marker: kind == KIND_MARKER,
         has_versions: kind == KIND_ROWS,
-        migrated_version,
+        earlier_version,
         origin: WalPosition {
             node: read_u64(entry, ORIGIN_OFFSET)?,
             wal_id: WalId(read_u64(entry, ORIGIN_OFFSET + 8)?),
@@ -442,7 +443,7 @@ pub fn decode_entry(bytes: &[u8]) -> std::result::Result<WalEntry, EntryDecodeEr
             entry.versions = Some(versions);
         }
         (false, _) => {
-            let start = header.migrated_version.map_or(0, |_| size_of::<Version>());
+            let start = header.earlier_version.map_or(0, |_| size_of::<Version>());
             let batch = payload.get(start..).unwrap_or_default();
             entry.batch = Batch::decode(batch)?;
         }

@@ -80,7 +80,9 @@ pub(crate) fn admit(
             return Ok(Admission::Rejected(rejected));
         }
         WriteOrigin::Replicated { version, .. } => Some(version),
-        WriteOrigin::Local | WriteOrigin::Imported | WriteOrigin::Forwarded => target.migrated,
+        WriteOrigin::Local | WriteOrigin::Imported | WriteOrigin::Forwarded => {
+            target.earlier_version
+        }
     };
 
     let now_ns = target.now_ns;
@@ -104,8 +106,15 @@ pub(crate) fn admit(
 
     let stored = return_stored.then(|| batch.clone());
     let names = target.use_stored_names(&mut batch);
-    let encode =
-        |chunk: &Batch| encode_entry(names.database, names.policy, origin, target.migrated, chunk);
+    let encode = |chunk: &Batch| {
+        encode_entry(
+            names.database,
+            names.policy,
+            origin,
+            target.earlier_version,
+            chunk,
+        )
+    };
     let prepare_entry = |(entry, chunk): (Vec<u8>, Batch)| {
         Ok(PendingEntry {
             header: read_header(&entry)?,

@@ -11,7 +11,8 @@ use crate::state::EngineState;
 pub(crate) enum Waiter {
     /// A write of a client, or one that a peer replicates.
     Write,
-    /// Rows that anti-entropy has fetched. The next run fetches them again, so they do not count as a rejected write.
+    /// Rows that anti-entropy has fetched, or a step of a correction. They come again, so they do not count as a rejected
+    /// write.
     Repair,
 }
 
@@ -20,10 +21,7 @@ pub(crate) enum Waiter {
 /// # Errors
 /// When a disk is nearly full, the WAL or the catalog has failed, or the memtables are still full after `write_timeout`.
 pub(crate) async fn wait_for_capacity(state: &EngineState, waiter: Waiter) -> Result<()> {
-    if let Some(full_disk) = full_disk(state) {
-        return Err(full_disk.into());
-    }
-    state.check_stores()?;
+    check_disks(state)?;
 
     // The wait is rare. It is boxed, so that it does not enlarge the future of every write.
     if has_memory(state) || Box::pin(wait_for_memory(state)).await {
@@ -42,7 +40,16 @@ pub(crate) async fn wait_for_capacity(state: &EngineState, waiter: Waiter) -> Re
     })
 }
 
-fn has_memory(state: &EngineState) -> bool {
+/// # Errors
+/// When a disk is nearly full, or the WAL or the catalog has failed.
+pub(crate) fn check_disks(state: &EngineState) -> Result<()> {
+    if let Some(full_disk) = full_disk(state) {
+        return Err(full_disk.into());
+    }
+    state.check_stores()
+}
+
+pub(crate) fn has_memory(state: &EngineState) -> bool {
     state.flush.unflushed_bytes.load(Ordering::Relaxed) < state.config.cache_bytes_max
 }
 

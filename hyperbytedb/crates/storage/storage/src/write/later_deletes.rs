@@ -20,7 +20,7 @@ impl<'a> LaterDeletes<'a> {
             .tombstones
             .iter()
             .map(|resolved| resolved.definition.as_ref())
-            .filter(|it| it.fields().is_none() && it.tombstone.version > version)
+            .filter(|it| it.hidden_fields().is_none() && it.tombstone.hides_below() > version)
             .collect();
 
         Self {

@@ -10,7 +10,7 @@ use crate::catalog::names::MeasurementNames;
 use crate::catalog::pin::DatabasePin;
 use crate::catalog::record::{PolicyName, TableName};
 use crate::clock::Version;
-use crate::error::{Result, StorageError};
+use crate::error::{CorrectionError, Result, StorageError};
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::schema::Schema;
@@ -43,8 +43,8 @@ pub(crate) struct WriteTarget {
     pub widen_integers: bool,
     /// The fields that get floats in other batches of the same write.
     pub expected_floats: Option<Arc<FloatFields>>,
-    /// The version of the rows, if a migration copies them.
-    pub migrated: Option<Version>,
+    /// The version of the rows, if a migration copies them, or if it was reserved.
+    pub earlier_version: Option<Version>,
     /// The time of the write, which decides whether old names are still forwarded and which points have expired.
     pub now_ns: i64,
 }
@@ -56,6 +56,14 @@ pub enum MigratedWrite {
     Forwarded,
     /// A migration run, identified by this version, read the points from the server.
     Run(Version),
+}
+
+/// What a reservation gives to its write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReservedWrite {
+    pub(crate) version: Version,
+    /// The number of renames that the database's measurements had when the version was reserved.
+    pub(crate) renames_seen: usize,
 }
 
 impl WriteTarget {
@@ -101,11 +109,22 @@ impl WriteTarget {
             state.clock.now_ns(),
         )?;
         migration.source_link(database, &target.policy.name)?;
-        target.migrated = Some(match write {
+        target.earlier_version = Some(match write {
             MigratedWrite::Forwarded => migration.versions().for_copy(state.clock.next_counted()),
             MigratedWrite::Run(run) => migration.check_run(database, run).map(|()| run)?,
         });
         Ok(target)
+    }
+
+    /// # Errors
+    /// When a measurement was renamed during the reservation, so that a name may mean values that nobody has compared.
+    pub fn use_reserved_version(&mut self, reserved: ReservedWrite) -> Result<()> {
+        if self.measurements.len() != reserved.renames_seen {
+            return Err(CorrectionError::Overtaken.into());
+        }
+
+        self.earlier_version = Some(reserved.version);
+        Ok(())
     }
 
     /// Forwards or rejects the points of measurements with old names.
@@ -142,13 +161,21 @@ impl WriteTarget {
         let database =
             database.ok_or_else(|| StorageError::DatabaseNotFound(entry.database.clone()))?;
         let mut target = Self::new(state, database, Some(&entry.policy), state.clock.now_ns())?;
-        target.migrated = entry.header.migrated_version;
-        if target.migrated.is_some() {
-            // A client may have dropped the policy and created it again.
-            schema
-                .open_migration()?
-                .source_link(&database.name, &entry.policy)?;
+        target.earlier_version = entry.header.earlier_version;
+
+        // A client may have dropped the policy and created it again.
+        match target.earlier_version {
+            Some(version) if version.is_migrated() => {
+                schema
+                    .open_migration()?
+                    .source_link(&database.name, &entry.policy)?;
+            }
+            Some(version) if version < target.created => {
+                return Err(StorageError::DatabaseReplaced(database.name.clone()));
+            }
+            _ => {}
         }
+
         target.translate(&mut entry.batch, MeasurementNames::current);
         Ok(target)
     }
@@ -168,7 +195,7 @@ impl WriteTarget {
             measurements: database.measurement_names.clone(),
             widen_integers: state.config.widen_integers,
             expected_floats: None,
-            migrated: None,
+            earlier_version: None,
             now_ns,
         })
     }

@@ -108,6 +108,8 @@ fn catalog_is_recovered_from_data_files() {
     let config = EngineConfig::in_directory(directory.path());
     let recovered = recover(&config).unwrap();
     assert_eq!(recovered.unreadable.len(), 1, "{recovered:?}");
+    let reason = &recovered.unreadable[0].1;
+    assert!(!reason.contains("repair"), "{reason}");
     let engine = Engine::open(config).unwrap();
     assert_eq!(
         (visible_values(&engine, "m"), visible_values(&engine, "a/b")),

@@ -142,13 +142,13 @@ fn newer_catalog_format_is_rejected() {
     {
         let meta = directory.path().join("meta");
         let catalog = rocksdb::DB::open_default(meta).unwrap();
-        catalog.put(b"v", b"10").unwrap();
+        catalog.put(b"v", b"11").unwrap();
     }
     let result = Engine::open(EngineConfig::in_directory(directory.path()));
     let error = result.err().unwrap();
     assert!(matches!(
         error,
-        StorageError::NewerFormat { format: 10, .. }
+        StorageError::NewerFormat { format: 11, .. }
     ));
     assert!(error.to_string().contains("newer version"));
 }

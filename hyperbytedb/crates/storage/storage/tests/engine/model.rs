@@ -9,6 +9,8 @@
 //! `TEST_SEED` sets the first seed, and `MODEL_STEPS` the steps per history.
 //! Further tests break each compaction invariant on purpose, and check that some history detects it.
 
+mod corrections;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
@@ -45,6 +47,8 @@ const MEASUREMENTS: [&str; 2] = ["m", "n"];
 const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
 /// The last field has the same name as a tag key, and the second that of the column to which this tag may move.
 const FIELDS: [&str; 3] = ["v", "__tag__x", "x"];
+/// The field to which histories with corrections give other types. The model takes its values for integers.
+const RETYPED_FIELD: usize = 2;
 
 /// Signed random numbers. The seeds of the regression tests depend on this exact sequence.
 struct ModelRng(SeededRng);
@@ -338,6 +342,7 @@ struct ModelRun<'a> {
     directory: &'a Path,
     keep_versions: bool,
     flushes: Flushes,
+    widens_integers: bool,
     faults: Arc<ModelFaults>,
     clock: Arc<ManualWallClock>,
     monotonic: Arc<ManualMonotonicClock>,
@@ -434,6 +439,9 @@ fn read_points(view: &ReadView, policy: usize, measurement: usize) -> Result<Poi
             let values = column.values.to_array();
             for row in (0..rows.len()).filter(|row| values.is_valid(*row)) {
                 let value = match values.data_type() {
+                    DataType::Float64 if field == Some(RETYPED_FIELD) => {
+                        Value::Int(values.as_primitive::<Float64Type>().value(row) as i64)
+                    }
                     DataType::Float64 => {
                         Value::Float(values.as_primitive::<Float64Type>().value(row).to_bits())
                     }
@@ -457,7 +465,36 @@ fn read_points(view: &ReadView, policy: usize, measurement: usize) -> Result<Poi
     Ok(visible)
 }
 
-impl ModelRun<'_> {
+impl<'a> ModelRun<'a> {
+    fn new(
+        directory: &'a Path,
+        flushes: Flushes,
+        seed: u64,
+        violated_invariant: Option<Invariant>,
+    ) -> Self {
+        Self {
+            directory,
+            keep_versions: violated_invariant.is_none() && seed.is_multiple_of(3),
+            flushes,
+            widens_integers: false,
+            faults: Arc::new(ModelFaults {
+                effects_left: AtomicI64::new(i64::MAX),
+                interruption: Mutex::new(None),
+                violated_invariant,
+            }),
+            clock: manual_clock(NOON),
+            monotonic: ManualMonotonicClock::new(),
+            jump_count: 0,
+            engine: None,
+            model: Arc::new(Mutex::new(Model {
+                points: PointMap::new(),
+                expired: PointMap::new(),
+                duration_ns: 10 * DAY,
+            })),
+            views: Vec::new(),
+        }
+    }
+
     fn now(&self) -> i64 {
         self.clock.0.load(Ordering::SeqCst)
     }
@@ -471,6 +508,7 @@ impl ModelRun<'_> {
         config.sync = storage::SyncPolicy::Off;
         config.flush_age = Duration::from_secs(36_000_000);
         config.layout.keep_versions = self.keep_versions;
+        config.widen_integers |= self.widens_integers;
         config.compaction.idle_time = Duration::from_secs(3600);
         config.compaction.target_bytes = 20_000;
         if self.flushes == Flushes::Postponed {
@@ -733,26 +771,7 @@ fn run_history_with(
 ) -> Result<(), String> {
     let directory = tempfile::tempdir().unwrap();
     let mut rng = ModelRng(SeededRng::new(seed));
-    let mut run = ModelRun {
-        directory: directory.path(),
-        keep_versions: violated_invariant.is_none() && seed.is_multiple_of(3),
-        flushes,
-        faults: Arc::new(ModelFaults {
-            effects_left: AtomicI64::new(i64::MAX),
-            interruption: Mutex::new(None),
-            violated_invariant,
-        }),
-        clock: manual_clock(NOON),
-        monotonic: ManualMonotonicClock::new(),
-        jump_count: 0,
-        engine: None,
-        model: Arc::new(Mutex::new(Model {
-            points: PointMap::new(),
-            expired: PointMap::new(),
-            duration_ns: 10 * DAY,
-        })),
-        views: Vec::new(),
-    };
+    let mut run = ModelRun::new(directory.path(), flushes, seed, violated_invariant);
     run.start()?;
     for index in 0..steps {
         let step = random_step(&mut rng, run.now());

@@ -10,6 +10,14 @@ use crate::parquet::access::DataFiles;
 use crate::parquet::described::read_columns;
 use crate::parquet::origin::FileOrigin;
 
+/// The error without its advice to repair the file, because a rebuild takes the file out of the catalog.
+pub(super) fn describe_fault(error: StorageError) -> String {
+    match error {
+        StorageError::CorruptFile { message, .. } => format!("it is corrupt: {message}"),
+        error => error.to_string(),
+    }
+}
+
 /// Parses the table name from a file's path. Very long names are truncated in paths.
 pub(super) fn parse_table_name(path: &str) -> Option<TableName> {
     let mut parts = path.split('/').map(|part| match part {
@@ -35,15 +43,14 @@ pub(super) fn read_file_entry(
         path: path.to_string(),
         ..FileEntry::default()
     };
-    let to_message = |error: StorageError| error.to_string();
-    let footer = data.footer_uncached(&path_only).map_err(to_message)?;
+    let footer = data.footer_uncached(&path_only).map_err(describe_fault)?;
     let mut file = FileEntry {
         min_time: i64::MAX,
         max_time: i64::MIN,
         ..path_only
     };
     read_columns(&mut file, &footer)?;
-    let mut series = data.series_reader(&file, &footer).map_err(to_message)?;
+    let mut series = data.series_reader(&file, &footer).map_err(describe_fault)?;
     while let Some((_, span)) = series.current() {
         file.series += 1;
         file.rows += span.rows;

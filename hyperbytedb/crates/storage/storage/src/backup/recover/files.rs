@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use super::columns::{PhysicalNames, are_in_conflict};
-use super::file_entry::{parse_table_name, read_file_entry};
+use super::file_entry::{describe_fault, parse_table_name, read_file_entry};
 use super::old_catalog::{CatalogState, OldCatalog};
 use super::policies::OldestPoints;
 use crate::backup::ManifestTable;
@@ -221,7 +221,9 @@ fn judge_known(
 
     match series {
         Ok(_) => Ok(Verdict::Known(table.clone(), file)),
-        Err(error @ StorageError::CorruptFile { .. }) => Ok(Verdict::Unreadable(error.to_string())),
+        Err(error @ StorageError::CorruptFile { .. }) => {
+            Ok(Verdict::Unreadable(describe_fault(error)))
+        }
         Err(error) => Err(error),
     }
 }

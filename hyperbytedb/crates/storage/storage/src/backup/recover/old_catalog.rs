@@ -312,6 +312,7 @@ impl OldCatalog {
                 series: SeriesPredicate::All,
                 min_time: i64::MIN,
                 max_time: i64::MAX,
+                part: None,
                 seq,
                 wal_position: 0,
             };

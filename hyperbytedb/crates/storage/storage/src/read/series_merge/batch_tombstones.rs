@@ -10,7 +10,7 @@ use crate::series::tag_index::SeriesSet;
 use crate::table::tombstone::DatabaseTombstone;
 use crate::table::tombstone::search::{self, Match};
 
-/// The tombstones that hide points of a batch, with the series that they match and the columns that they drop.
+/// The tombstones that hide points of a batch, with the series that they match and the columns of their fields.
 pub struct BatchTombstones<'a>(Vec<(&'a DatabaseTombstone, SeriesSet, Vec<ColumnId>)>);
 
 impl<'a> BatchTombstones<'a> {
@@ -25,13 +25,13 @@ impl<'a> BatchTombstones<'a> {
 
         let resolved = series_by_tombstone.into_iter().map(|(position, series)| {
             let tombstone = spec.tombstones[position].as_ref();
-            let fields = tombstone.fields().unwrap_or_default();
-            let dropped_columns = (0..)
+            let fields = tombstone.hidden_fields().unwrap_or_default();
+            let columns = (0..)
                 .zip(spec.columns)
                 .filter(|(_, column)| fields.contains(&column.name))
                 .map(|(id, _)| id)
                 .collect();
-            (tombstone, series, dropped_columns)
+            (tombstone, series, columns)
         });
         Self(resolved.collect())
     }

@@ -130,6 +130,7 @@ fn tombstone(rng: &mut SeededRng) -> Arc<DatabaseTombstone> {
         series,
         min_time: from,
         max_time: from + rng.below_u64(15) as i64,
+        part: None,
         seq: 1,
         wal_position: 1,
     };

@@ -7,7 +7,6 @@ use points::TimeSpan;
 
 use super::Tombstones;
 use super::search::{self, Match};
-use crate::catalog::record::SeriesPredicate;
 use crate::memtable::run::SortedRun;
 use crate::rows::ColumnId;
 
@@ -31,9 +30,8 @@ impl Tombstones {
 
         let hides_everything = |matched: &Match<'_>| {
             let delete = matched.tombstone;
-            delete.tombstone.series == SeriesPredicate::All
-                && delete.hides_versions(run.versions())
-                && delete.tombstone.time_span().covers(time)
+            let range = delete.tombstone.whole_range();
+            range.is_some_and(|range| range.covers(time)) && delete.hides_versions(run.versions())
         };
         if deletes.iter().any(hides_everything) {
             return false;

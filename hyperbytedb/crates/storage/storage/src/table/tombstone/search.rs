@@ -7,6 +7,7 @@ use std::ops::Range;
 use points::TimeSpan;
 
 use super::DatabaseTombstone;
+use crate::catalog::record::TombstoneKind;
 use crate::rows::hidden::Hidden;
 use crate::rows::{Column, ColumnId, Rows, Versions, push_range};
 use crate::series::SeriesId;
@@ -20,13 +21,29 @@ const MAX_LISTED_SERIES: u64 = 16;
 pub struct Match<'a> {
     pub tombstone: &'a DatabaseTombstone,
     pub series: &'a SeriesSet,
-    /// The columns of the fields that it drops.
+    /// The columns of its fields, unless it hides whole points.
     pub columns: &'a [ColumnId],
 }
 
 impl Match<'_> {
     fn time(&self) -> TimeSpan {
         self.tombstone.tombstone.time_span()
+    }
+
+    /// Replaces `covered` by the parts of a sorted range of rows that lie in the tombstone's times.
+    fn find_covered(&self, rows: &Rows, range: Range<usize>, covered: &mut Vec<Range<usize>>) {
+        covered.clear();
+        match self.tombstone.tombstone.kind() {
+            TombstoneKind::Delete | TombstoneKind::DropFields(_) => {
+                covered.push(rows.clip_to_time(range, self.time()));
+            }
+            TombstoneKind::Part(part) => {
+                let time = TimeSpan::new(rows.times[range.start], rows.times[range.end - 1]);
+                for span in part.spans.overlapping(time) {
+                    push_range(covered, rows.clip_to_time(range.clone(), *span));
+                }
+            }
+        }
     }
 }
 
@@ -80,21 +97,24 @@ impl<'a> TombstoneIndex<'a> {
 pub fn find_hidden<'a>(rows: &Rows, matches: impl Iterator<Item = Match<'a>>) -> Hidden {
     let mut hidden = Hidden::default();
     let index = TombstoneIndex::new(matches.inspect(|matched| {
-        hidden.has_dropped_fields |= matched.tombstone.fields().is_some();
+        hidden.has_dropped_fields |= matched.tombstone.hidden_fields().is_some();
     }));
     if index.listed.is_empty() && index.broad.is_empty() {
         return hidden;
     }
 
     let mut hidden_rows = Vec::new();
+    let mut covered = Vec::new();
     for range in rows.sorted_ranges() {
         let time = TimeSpan::new(rows.times[range.start], rows.times[range.end - 1]);
         for matched in index.select(rows.series[range.start], time) {
-            let covered = rows.clip_to_time(range.clone(), matched.time());
-            if matched.tombstone.fields().is_none() {
-                find_rows(rows, covered.clone(), matched.tombstone, &mut hidden_rows);
+            matched.find_covered(rows, range.clone(), &mut covered);
+            if matched.tombstone.hidden_fields().is_none() {
+                for covered in &covered {
+                    find_rows(rows, covered.clone(), matched.tombstone, &mut hidden_rows);
+                }
             }
-            find_values(rows, covered, matched, &mut hidden);
+            find_values(rows, &covered, matched, &mut hidden);
         }
         join_into(&mut hidden.rows, &mut hidden_rows);
     }
@@ -158,9 +178,9 @@ fn find_rows(
 }
 
 /// Marks the values that the tombstone hides in those of the `covered` rows that it leaves.
-fn find_values(rows: &Rows, covered: Range<usize>, matched: &Match<'_>, hidden: &mut Hidden) {
+fn find_values(rows: &Rows, covered: &[Range<usize>], matched: &Match<'_>, hidden: &mut Hidden) {
     let record = &matched.tombstone.tombstone;
-    let deletes_rows = matched.tombstone.fields().is_none();
+    let deletes_rows = matched.tombstone.hidden_fields().is_none();
     for column in &rows.columns {
         // A value without a version of its own shares the fate of its row.
         let has_older_values = deletes_rows && column.value_versions.is_some();
@@ -168,12 +188,14 @@ fn find_values(rows: &Rows, covered: Range<usize>, matched: &Match<'_>, hidden: 
             continue;
         }
 
-        column.values.visit(covered.clone(), |row, entry| {
-            let is_row_hidden = deletes_rows && record.hides_version(rows.version(row));
-            if !is_row_hidden && record.hides_version(rows.entry_version(column, row, entry)) {
-                hidden.values_mut(column.id, rows.len())[row] = true;
-            }
-        });
+        for covered in covered {
+            column.values.visit(covered.clone(), |row, entry| {
+                let is_row_hidden = deletes_rows && record.hides_version(rows.version(row));
+                if !is_row_hidden && record.hides_version(rows.entry_version(column, row, entry)) {
+                    hidden.values_mut(column.id, rows.len())[row] = true;
+                }
+            });
+        }
     }
 }
 

@@ -1,0 +1,98 @@
+//! Describes a database to the client that plans a correction.
+
+use std::collections::BTreeMap;
+
+use correction_protocol::{
+    ContinuousQueryDescription, DatabaseDescription, FieldDescription, PolicyDescription,
+    TableDescription,
+};
+
+use super::spare_tombstones;
+use crate::catalog::database::{Database, Policy};
+use crate::error::{CorrectionError, Result};
+use crate::state::EngineState;
+use crate::table::Table;
+use crate::table::schema::Schema;
+
+pub(crate) fn policy_id(database: &Database, policy: &Policy) -> String {
+    policy.created.max(database.created).to_string()
+}
+
+pub(crate) fn describe_database(state: &EngineState, name: &str) -> Result<DatabaseDescription> {
+    let has_raised_format = state.catalog.has_format_of_corrections()?;
+
+    let schema = state.schema.read();
+    let database = schema.database(name)?;
+    let mut description = DatabaseDescription {
+        policies: database
+            .policies
+            .iter()
+            .map(|policy| describe_policy(&schema, database, policy))
+            .collect(),
+        continuous_queries: schema.databases.values().flat_map(queries).collect(),
+        is_clustered: state.replication.source.is_some(),
+        has_raised_format,
+        spare: spare_tombstones(&schema),
+        obstacle: schema
+            .open_migration()
+            .is_ok()
+            .then(|| CorrectionError::MigrationOpen.to_string()),
+    };
+    let tables = schema.tables(Some(name));
+    drop(schema);
+
+    for policy in &mut description.policies {
+        policy.tables = tables
+            .iter()
+            .filter(|table| table.policy() == policy.name && table.series_count() > 0)
+            .map(|table| describe_table(table))
+            .collect();
+    }
+    Ok(description)
+}
+
+/// Leaves out the tables.
+fn describe_policy(schema: &Schema, database: &Database, policy: &Policy) -> PolicyDescription {
+    PolicyDescription {
+        name: policy.name.clone(),
+        id: policy_id(database, policy),
+        is_default: policy.name == database.default_policy,
+        has_subscriptions: database
+            .subscriptions
+            .iter()
+            .any(|subscription| subscription.policy == policy.name),
+        has_streams: schema.streams().any(|(_, bucket)| {
+            bucket.database.name == database.name && bucket.policy.name == policy.name
+        }),
+        tables: Vec::new(),
+    }
+}
+
+fn describe_table(table: &Table) -> TableDescription {
+    let mut types: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (field, field_type) in table.fields().into_iter().chain(table.other_types()) {
+        types.entry(field).or_default().push(field_type.to_string());
+    }
+
+    let fields = types.into_iter().map(|(name, types)| FieldDescription {
+        is_declared: table.read().declared_type(&name).is_some(),
+        name,
+        types,
+    });
+    TableDescription {
+        measurement: table.name().measurement.clone(),
+        tag_keys: table.tag_keys(),
+        fields: fields.collect(),
+    }
+}
+
+fn queries(database: &Database) -> impl Iterator<Item = ContinuousQueryDescription> {
+    database
+        .continuous_queries
+        .iter()
+        .map(|query| ContinuousQueryDescription {
+            database: database.name.clone(),
+            name: query.name.clone(),
+            text: query.text.clone(),
+        })
+}
