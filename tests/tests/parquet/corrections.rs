@@ -176,7 +176,10 @@ fn assert_copies_agree(sandbox: &Sandbox, node: Node, mirror: &MirrorObjects, fo
 #[test]
 fn all_readers_and_copies_agree_after_corrections_both_before_and_after_their_purge() {
     let service = S3Service::s3s();
-    let mut sandbox = Sandbox::new().with("compaction", "enabled", "false");
+    let mut sandbox = Sandbox::new()
+        .with("compaction", "enabled", "false")
+        .with("compaction", "rest_secs", "0")
+        .with("compaction", "interval_secs", "1");
     MirrorObjects::configure(&service, &mut sandbox);
     let mirror = MirrorObjects::new(&service, 1);
     let mut duckdb = QueryEngine::duckdb();
@@ -187,7 +190,10 @@ fn all_readers_and_copies_agree_after_corrections_both_before_and_after_their_pu
         node.client().write(database, &lines(is_corrected));
     }
     run(&sandbox, &node, &["compact", "--wait"]);
-    assert!(!find_files(&sandbox.data_dir().join(".summaries"), "").is_empty());
+    wait::until("each file has a summary", Duration::from_secs(60), || {
+        let summaries = find_files(&sandbox.data_dir().join(".summaries"), ".summary");
+        (summaries.len() == sandbox.data_files(".parquet").len()).then_some(())
+    });
     export(&sandbox, &node);
 
     for (index, statement) in CORRECTIONS.iter().enumerate() {
