@@ -1,7 +1,7 @@
 //! Turns chDB's error texts into messages for the user.
 
 use sql_protocol::{EngineError, Start};
-use sql_syntax::Position;
+use sql_syntax::{Position, tokenize};
 
 use crate::addresses::STATE_ADVICE;
 
@@ -42,6 +42,15 @@ pub mod code {
     pub const INVALID_WITH_FILL_EXPRESSION: u32 = 475;
     pub const ACCESS_DENIED: u32 = 497;
     pub const STD_EXCEPTION: u32 = 1001;
+}
+
+/// Other joins spill to disk by themselves.
+pub const ASOF_MEMORY_ADVICE: &str = "an ASOF JOIN keeps its right side in memory, so select fewer rows of that side in a \
+    subquery, or add SETTINGS join_algorithm = 'full_sorting_merge', which is slower but can spill to disk";
+
+#[must_use]
+pub fn has_asof_join(text: &str) -> bool {
+    tokenize(text).any(|token| token.is_keyword("asof"))
 }
 
 #[must_use]

@@ -28,6 +28,9 @@ pub const MOVE_IF_INTO_AGGREGATE: &str = "optimize_rewrite_aggregate_function_wi
 /// With this setting, values without a common type become a `Variant`. Without it, they are refused.
 pub const MAKES_VARIANTS: &str = "use_variant_as_common_type";
 
+/// With this setting, a join keeps its left side in memory instead of its right side.
+pub const SWAP_JOIN: &str = "query_plan_join_swap_table";
+
 /// Adds a condition to each use of a table.
 pub const TABLE_FILTERS: &str = "additional_table_filters";
 
@@ -41,7 +44,7 @@ pub const CLICKHOUSE_DEFAULTS: [(&str, &str); 5] = [
 ];
 
 /// Defaults that a user may change.
-const DEFAULTS: [(&str, &str); 12] = [
+const DEFAULTS: [(&str, &str); 13] = [
     ("union_default_mode", "DISTINCT"),
     ("except_default_mode", "DISTINCT"),
     ("intersect_default_mode", "DISTINCT"),
@@ -50,6 +53,8 @@ const DEFAULTS: [(&str, &str); 12] = [
     ("join_use_nulls", "1"),
     // Otherwise a cast of a field fails at the first point that lacks it.
     (CAST_KEEPS_NULL, "1"),
+    // Otherwise the sizes of an earlier statement's join can swap the sides of a later one, which may have other rows.
+    ("use_hash_table_stats_for_join_reordering", "0"),
     ("fsync_metadata", "0"),
     // ClickHouse derives these from the machine's memory; the thresholds in bytes replace them.
     ("max_bytes_ratio_before_external_group_by", "0"),
@@ -133,6 +138,12 @@ pub fn prevents_planning(name: &str) -> bool {
         || name.contains("parallel_replicas")
         || name.contains("distributed_plan")
         || matches!(name, "compatibility" | "profile")
+}
+
+/// Returns true if the setting says how to run joins, or lets a result depend on which rows come first.
+#[must_use]
+pub fn fixes_join_order(name: &str) -> bool {
+    (name.contains("join") && name != "join_use_nulls") || name.contains("overflow_mode")
 }
 
 /// Returns true if the setting makes the result tell how many rows have reached a limit or an aggregate.

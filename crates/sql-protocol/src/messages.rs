@@ -8,7 +8,7 @@ use prost::{Enumeration, Message, Oneof};
 /// A message from the node.
 #[derive(Clone, PartialEq, Message)]
 pub struct NodeMessage {
-    #[prost(oneof = "Request", tags = "1, 2, 3")]
+    #[prost(oneof = "Request", tags = "1, 2, 3, 4")]
     pub request: Option<Request>,
 }
 
@@ -20,12 +20,15 @@ pub enum Request {
     Run(Run),
     #[prost(message, tag = "3")]
     ScanOpened(ScanOpened),
+    /// Answers [`EstimateRows`].
+    #[prost(uint64, tag = "4")]
+    RowEstimate(u64),
 }
 
 /// A message from the engine.
 #[derive(Clone, PartialEq, Message)]
 pub struct EngineMessage {
-    #[prost(oneof = "Event", tags = "1, 2, 3")]
+    #[prost(oneof = "Event", tags = "1, 2, 3, 4")]
     pub event: Option<Event>,
 }
 
@@ -38,6 +41,8 @@ pub enum Event {
     Output(Bytes),
     #[prost(message, tag = "3")]
     Done(Done),
+    #[prost(message, tag = "4")]
+    EstimateRows(EstimateRows),
 }
 
 /// The first message. The engine's working directory is empty and is the only one that it may write to.
@@ -144,6 +149,15 @@ pub enum ColumnType {
     String = 6,
 }
 
+/// Asks roughly how many rows of a table lie in `ranges`. The node reads none of them.
+#[derive(Clone, PartialEq, Message)]
+pub struct EstimateRows {
+    #[prost(uint32, tag = "1")]
+    pub table_id: u32,
+    #[prost(message, repeated, tag = "2")]
+    pub ranges: Vec<ScanRange>,
+}
+
 /// Asks for the rows of a table. The engine applies the statement's conditions again, so extra rows do no harm.
 #[derive(Clone, PartialEq, Message)]
 pub struct OpenScan {
@@ -200,7 +214,10 @@ pub struct NewestRows {
 
 /// Each row of the stream stands for one or more points of one cell: they have the same values in the requested tags,
 /// and lie in one bucket of one period. Its time is any time in that cell. A cell may come in several rows, and each
-/// point is in exactly one. The requested columns must not be fields; a column for each call follows them.
+/// point is in exactly one. A column for each call follows the requested columns.
+///
+/// The requested columns may end with numeric fields. Each has the lowest value among the row's points, and so is null
+/// exactly if none of them has the field.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Partials {
     #[prost(message, repeated, tag = "1")]

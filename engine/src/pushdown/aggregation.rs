@@ -2,6 +2,10 @@
 //!
 //! The scan must reach the aggregation through `Expression` and `Filter` steps alone. Every condition and key must have
 //! one value in each [cell](super::cells), and every aggregate must be a simple function of a field.
+//!
+//! `field IS NOT NULL` is allowed too, if all aggregates are of that field. They skip the rows without it anyway, so the
+//! condition only removes the groups that have no value. It does the same to the partial aggregates, in which the node
+//! gives the field a value exactly if one of the cell's points has one.
 
 use std::collections::BTreeSet;
 
@@ -131,6 +135,12 @@ pub(super) struct Aggregation {
 }
 
 impl Aggregation {
+    /// Returns true if every call skips the rows that a filter removes because they lack a field.
+    pub fn skips_filtered_nulls(&self) -> bool {
+        let is_skipped = |field: &u32| self.calls.iter().all(|call| call.column == Some(*field));
+        self.cells.required_fields.iter().all(is_skipped)
+    }
+
     /// Describes a step that consumes `rows` of a table, if it is such an aggregation.
     pub fn from_step(step: &Json, table: &Table, rows: &RowSet) -> Option<Self> {
         if kind(step) != "Aggregating" {
@@ -193,7 +203,7 @@ fn trace<'p>(step: &'p Json, table: &Table, cells: &mut Cells) -> Option<Columns
         cells.compute(action, arguments)
     });
     if let Some(condition) = condition {
-        cells.make_uniform(&condition)?;
+        cells.fit_filter(&condition)?;
     }
     Some(columns)
 }

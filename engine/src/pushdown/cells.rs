@@ -2,8 +2,10 @@
 //!
 //! A cell holds the rows with the same tags in one stretch of time. Any function of tags and constants has one value in
 //! a cell. A comparison of `time` with a constant has one if a cell ends at that constant, and a rounded time has one if
-//! the cell lies within its bucket. Only UTC is known here, since another copy of a zone's rules could differ from
-//! ClickHouse's.
+//! the cell lies within its bucket. Only UTC is known here. The date in another zone is taken to have one value in each
+//! hour, which `zones` checks afterwards.
+//!
+//! A filter may also require that a field is not null. It then passes a cell if any of its rows has the field.
 
 use std::collections::BTreeSet;
 
@@ -33,6 +35,8 @@ pub(super) enum Variation {
     /// Whether that field is null.
     IsNull(u32),
     HasValue(u32),
+    /// A condition that fails where that field is null, and has one value in the other rows of each cell.
+    Requires(u32),
     /// The time in UTC, rounded down to a multiple of this many nanoseconds.
     Time(i64),
     /// It has one value in each cell.
@@ -51,18 +55,32 @@ pub(super) struct Rounding {
     grid_ns: i64,
     /// Its result is the last such multiple.
     is_floor: bool,
+    /// Its result depends only on the date, in whichever time zone.
+    is_of_date: bool,
 }
 
 impl Rounding {
     const CALENDAR: Self = Self {
         grid_ns: DAY,
         is_floor: false,
+        is_of_date: true,
+    };
+    const START_OF_DAY: Self = Self {
+        is_floor: true,
+        ..Self::CALENDAR
+    };
+    /// Its result changes only on the hour.
+    const HOURLY: Self = Self {
+        grid_ns: HOUR,
+        is_floor: false,
+        is_of_date: false,
     };
 
     fn floor(grid_ns: i64) -> Self {
         Self {
             grid_ns,
             is_floor: true,
+            is_of_date: false,
         }
     }
 
@@ -70,12 +88,10 @@ impl Rounding {
         let length = i64::try_from(length).ok().filter(|length| *length > 0)?;
         Some(match unit {
             "Second" | "Minute" => Self::floor(length),
-            "Hour" | "Day" if DAY % length == 0 => Self::floor(length),
+            "Hour" if DAY % length == 0 => Self::floor(length),
             // These start again at midnight.
-            "Hour" => Self {
-                grid_ns: HOUR,
-                is_floor: false,
-            },
+            "Hour" => Self::HOURLY,
+            "Day" if length == DAY => Self::START_OF_DAY,
             "Day" | "Week" | "Month" | "Quarter" | "Year" => Self::CALENDAR,
             _ => return None,
         })
@@ -113,7 +129,8 @@ impl Rounding {
         match i64::try_from(length).ok()? {
             // The lengths of the shortest units are not exact.
             ..MINUTE => None,
-            length @ ..=DAY => Some(Self::floor(length)),
+            length @ MINUTE..DAY => Some(Self::floor(length)),
+            DAY => Some(Self::START_OF_DAY),
             _ => Some(Self::CALENDAR),
         }
     }
@@ -128,6 +145,10 @@ pub(super) struct Cells {
     cuts: BTreeSet<i64>,
     /// Whether a time is rounded, which is understood only in the regular range.
     is_rounded: bool,
+    /// The time zones whose days must begin on the hour.
+    pub zones: BTreeSet<String>,
+    /// The fields that a filter requires. Cells can serve only the aggregates that skip the rows without them.
+    pub required_fields: BTreeSet<u32>,
 }
 
 impl Cells {
@@ -141,6 +162,19 @@ impl Cells {
         self.bucket_ns = greatest_common_divisor(self.bucket_ns, other.bucket_ns);
         self.cuts.extend(&other.cuts);
         self.is_rounded |= other.is_rounded;
+        self.zones.extend(other.zones.iter().cloned());
+        self.required_fields.extend(&other.required_fields);
+    }
+
+    /// As [`Self::make_uniform`] for the condition of a filter, which may also require a field.
+    pub fn fit_filter(&mut self, condition: &Variation) -> Option<()> {
+        match condition {
+            Variation::HasValue(field) | Variation::Requires(field) => {
+                self.required_fields.insert(*field);
+                Some(())
+            }
+            _ => self.make_uniform(condition),
+        }
     }
 
     /// Makes the cells so small that a column has one value in each. Returns `None` if no size is known to do that.
@@ -149,7 +183,8 @@ impl Cells {
             Variation::Unknown
             | Variation::Field(_)
             | Variation::IsNull(_)
-            | Variation::HasValue(_) => return None,
+            | Variation::HasValue(_)
+            | Variation::Requires(_) => return None,
             Variation::Time(grid_ns) => {
                 self.bucket_ns = greatest_common_divisor(self.bucket_ns, *grid_ns);
             }
@@ -193,7 +228,11 @@ impl Cells {
             ) if name == "null" => {
                 return Some(Variation::IsNull(*column));
             }
-            ("not", [Variation::IsNull(column)]) => return Some(Variation::HasValue(*column)),
+            ("isNull", [Variation::Field(column)]) => return Some(Variation::IsNull(*column)),
+            ("not", [Variation::IsNull(column)]) | ("isNotNull", [Variation::Field(column)]) => {
+                return Some(Variation::HasValue(*column));
+            }
+            ("and", _) => return self.conjunction(arguments),
             // Its effect depends on the number of rows.
             _ if function.starts_with("sleep") => return None,
             _ => {}
@@ -206,6 +245,21 @@ impl Cells {
                 (arguments.iter()).try_for_each(|argument| self.make_uniform(argument))?;
                 Some(Variation::Uniform)
             })
+    }
+
+    fn conjunction(&mut self, conditions: &[&Variation]) -> Option<Variation> {
+        let mut required = None;
+        for condition in conditions {
+            match condition {
+                Variation::HasValue(field) | Variation::Requires(field) => {
+                    if *required.get_or_insert(*field) != *field {
+                        return None;
+                    }
+                }
+                _ => self.make_uniform(condition)?,
+            }
+        }
+        Some(required.map_or(Variation::Uniform, Variation::Requires))
     }
 
     fn compare(&mut self, function: &str, arguments: &[&Variation]) -> Option<Variation> {
@@ -252,7 +306,10 @@ impl Cells {
             return None;
         };
         others.remove(position);
-        let Rounding { grid_ns, is_floor } = Rounding::from_call(function, inner_ns, &others)?;
+        let Rounding {
+            grid_ns, is_floor, ..
+        } = Rounding::from_call(function, inner_ns, &others)
+            .or_else(|| self.round_to_local_date(function, inner_ns, &others))?;
         if grid_ns % inner_ns != 0 {
             return None;
         }
@@ -262,6 +319,25 @@ impl Cells {
             return Some(rounded);
         }
         self.make_uniform(&rounded).map(|()| Variation::Uniform)
+    }
+
+    /// As [`Rounding::from_call`], for a function of the date in the time zone that is its last argument.
+    fn round_to_local_date(
+        &mut self,
+        function: &str,
+        inner_ns: i64,
+        others: &[&Variation],
+    ) -> Option<Rounding> {
+        let [rest @ .., Variation::Constant(Constant::String(zone))] = others else {
+            return None;
+        };
+        // A time that is rounded to minutes already has one value in cells that are worthwhile, in any zone.
+        if inner_ns >= MINUTE || !Rounding::from_call(function, inner_ns, rest)?.is_of_date {
+            return None;
+        }
+
+        self.zones.insert(zone.clone());
+        Some(Rounding::HOURLY)
     }
 
     pub fn periods(&self) -> Vec<Period> {

@@ -10,10 +10,15 @@
 //!
 //! Three shortcuts need more than a scan that is wide enough. The newest rows, and the top rows that `ranking` finds,
 //! suffice only if the conditions are known exactly. `partials` replaces rows by aggregates.
+//!
+//! The plan also shows what joins need. `asof` narrows the right side of an `ASOF JOIN`, and `join_order` decides which
+//! side of another join is kept in memory.
 
 mod aggregation;
+mod asof;
 mod cells;
 mod constant;
+mod join_order;
 mod partials;
 mod pattern;
 mod plan;
@@ -26,6 +31,7 @@ mod table_filters;
 mod time;
 mod value;
 mod volatility;
+mod zones;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,6 +41,7 @@ use sql_syntax::tokenize;
 
 use self::aggregation::Aggregation;
 pub(crate) use self::aggregation::Call;
+use self::join_order::JoinSides;
 use self::partials::PartialScan;
 pub use self::partials::PartialTable;
 use self::plan::Plan;
@@ -108,6 +115,8 @@ pub struct ScanPlan {
     result: Vec<(String, String)>,
     /// By the id of their partial table.
     partials: BTreeMap<u32, PartialScan>,
+    /// For each join, its sides if they may be swapped.
+    joins: Vec<Option<JoinSides>>,
     /// Whether a step may compute `avg` of 64-bit integers.
     averages_integers: bool,
     needs_no_rows: bool,
@@ -184,6 +193,7 @@ impl ScanPlan {
 
     fn merge(&mut self, other: Self) {
         self.averages_integers |= other.averages_integers;
+        self.joins.extend(other.joins);
         for (table_id, scan) in other.tables {
             self.add(table_id, scan);
         }
@@ -209,14 +219,16 @@ pub struct Planner<'a> {
 impl Planner<'_> {
     #[must_use]
     pub fn plan(&self, query: &str) -> ScanPlan {
-        if self.names_table(query) {
-            self.plan_scans(query)
-        } else {
-            ScanPlan::default()
+        if !self.names_table(query) {
+            return ScanPlan::default();
         }
+
+        let mut plan = self.plan_scans(query);
+        zones::check_zones(&mut plan, self.runner);
+        plan
     }
 
-    /// Plans a query that is known to read tables.
+    /// Plans a query that is known to read tables. Unlike [`Self::plan`], this does not check its time zones.
     #[must_use]
     pub fn plan_scans(&self, query: &str) -> ScanPlan {
         let text = self.with_filters(query);
@@ -266,6 +278,9 @@ impl Planner<'_> {
         if narrows && scope.has_unknown_set {
             scope.sets = sets::identify(self, &self.with_filters(query));
             scans = plan.scans(self.tables, &mut scope)?;
+        }
+        if !narrows {
+            scans.joins.fill(None);
         }
         // Table filters would not apply to a partial table, which has another name.
         let may_aggregate =

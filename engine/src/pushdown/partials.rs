@@ -112,9 +112,13 @@ impl PartialScan {
 }
 
 impl ScanPlan {
+    /// The aggregations of a table that qualify.
     fn aggregations(&self, table_id: u32) -> impl Iterator<Item = &Aggregation> {
-        let scan = self.tables.get(&table_id).into_iter();
-        scan.flat_map(|scan| scan.aggregations.iter().flatten())
+        self.tables
+            .get(&table_id)
+            .into_iter()
+            .flat_map(|scan| scan.aggregations.iter().flatten())
+            .filter(|aggregation| aggregation.skips_filtered_nulls())
     }
 
     /// Returns true if a table has an aggregation that qualifies, and that needs no other calls than these.
@@ -131,6 +135,8 @@ impl ScanPlan {
         if self.result != original.result || names.any(|name| subquery::is_stand_in(name)) {
             return None;
         }
+        // The node knows no partial table, and so could not estimate its rows.
+        self.joins.clone_from(&original.joins);
         for partial in partials {
             let scan = self.tables.get(&partial.table.id)?;
             let mut cells = Cells::default();
@@ -143,8 +149,14 @@ impl ScanPlan {
             let part_columns: Vec<_> = partial.part_columns().collect();
             let is_served = |&index: &u32| {
                 let column_type = partial.table.columns[index as usize].column_type();
-                matches!(column_type, ColumnType::Time | ColumnType::Tag)
-                    || part_columns.iter().any(|(_, column)| *column == index)
+                match column_type {
+                    ColumnType::Time | ColumnType::Tag => true,
+                    ColumnType::Boolean | ColumnType::String => false,
+                    ColumnType::Float | ColumnType::Integer | ColumnType::Unsigned => {
+                        cells.required_fields.contains(&index)
+                            || part_columns.iter().any(|(_, column)| *column == index)
+                    }
+                }
             };
             if !scan.columns.iter().all(is_served) || !cells.are_worthwhile() {
                 return None;

@@ -8,7 +8,9 @@ use serde_json::Value as Json;
 use sql_protocol::ColumnType;
 
 use super::aggregation::Aggregation;
+use super::asof::equal_tags;
 use super::constant::base_type;
+use super::join_order::{JoinSides, ScannedRows, ignores_order_of_joins, is_join};
 use super::ranking::{Ranking, SortKey, limited_window};
 use super::rows::RowSet;
 use super::step::{
@@ -53,10 +55,14 @@ impl Plan {
             scope,
             scans: ScanPlan::default(),
             limited_windows: Vec::new(),
+            last_scan: None,
         };
         let flow = walker.visit(&self.0)?;
         walker.finish(flow, &Json::Null);
         walker.scans.averages_integers = averages_integers(&self.0);
+        if !ignores_order_of_joins(&self.0) {
+            walker.scans.joins.fill(None);
+        }
         Some(walker.scans)
     }
 
@@ -145,6 +151,8 @@ struct Walker<'a> {
     scans: ScanPlan,
     /// The window steps of which a filter passes only so many rows in each partition.
     limited_windows: Vec<(&'a Json, u32)>,
+    /// The scan that was recorded last.
+    last_scan: Option<ScannedRows>,
 }
 
 impl<'p> Walker<'p> {
@@ -168,7 +176,11 @@ impl<'p> Walker<'p> {
                 self.finish(flow, step);
                 Some(None)
             }
+            ("Join", [left, right]) => self.visit_join(step, left, right).map(|()| None),
             (_, children) => {
+                if is_join(step) {
+                    self.scans.joins.push(None);
+                }
                 for child in children {
                     let flow = self.visit(child)?;
                     self.finish(flow, step);
@@ -176,6 +188,34 @@ impl<'p> Walker<'p> {
                 Some(None)
             }
         }
+    }
+
+    /// Records a join and the scans beneath it. Returns `None` if a step is not understood.
+    fn visit_join(&mut self, join: &'p Json, left: &'p Json, right: &'p Json) -> Option<()> {
+        let left_flow = self.visit(left)?;
+        let left_columns = left_flow.as_ref().map(|flow| flow.columns.clone());
+        self.finish(left_flow, join);
+        let left_scan = self.last_scan.take();
+
+        let mut right_flow = self.visit(right)?;
+        if let (Some(columns), Some(scan), Some(flow)) =
+            (&left_columns, &left_scan, &mut right_flow)
+        {
+            let pairs = equal_tags(join, columns, &flow.columns);
+            if !pairs.is_empty() {
+                flow.scan.rows = flow
+                    .scan
+                    .rows
+                    .intersection(&scan.rows.matching_tags(&pairs));
+            }
+        }
+        self.finish(right_flow, join);
+
+        let sides = left_scan
+            .zip(self.last_scan.take())
+            .and_then(|(left, right)| JoinSides::from_step(join, left, right));
+        self.scans.joins.push(sides);
+        Some(())
     }
 
     /// As [`Self::visit`], but follows a scan through the step that sorts it.
@@ -258,12 +298,20 @@ impl<'p> Walker<'p> {
         let aggregation =
             table.and_then(|table| Aggregation::from_step(step, table, &flow.scan.rows));
         flow.scan.aggregations.push(aggregation);
-        if let Some(count) = newest_count(step, &flow.columns) {
+        self.last_scan = Some(ScannedRows {
+            table_id: flow.table_id,
+            rows: flow.scan.rows.clone(),
+        });
+
+        let ranking = self.ranking(&flow, step);
+        // The node can count the top rows that have a field, but not the newest such rows.
+        let needs_ranking =
+            kind(step) == "Sorting" && flow.scan.rows.is_widened && ranking.is_some();
+        if !needs_ranking && let Some(count) = newest_count(step, &flow.columns) {
             let rows = std::mem::take(&mut flow.scan.rows);
             flow.scan.newest.push(Newest { rows, count });
             flow.scan.rankings.push(None);
         } else {
-            let ranking = self.ranking(&flow, step);
             flow.scan.rankings.push(ranking);
         }
         self.scans.add(flow.table_id, flow.scan);
@@ -280,6 +328,8 @@ impl<'p> Walker<'p> {
                 Ranking::from_window(step, *count, table, &flow.columns, rows)
             }
             "LimitBy" => Ranking::from_limit_by(step, flow.order?, &flow.columns, rows),
+            "Sorting" => Ranking::from_sorting(step, self.sort_key(step, flow)?, rows),
+            "Distinct" => Ranking::from_distinct(step, &flow.columns, rows),
             "Aggregating" => Ranking::from_aggregation(step, &flow.columns, rows),
             _ => None,
         }

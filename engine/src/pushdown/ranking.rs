@@ -1,11 +1,13 @@
 //! Recognizes the steps of a plan that need only the first rows of each series:
 //!
 //! - `row_number() OVER (PARTITION BY tags ORDER BY column, …) <= N`, and the same with `rank()`
-//! - `ORDER BY column, … LIMIT N BY tags`
+//! - `ORDER BY column, … LIMIT N`, and the same with `BY tags`
 //! - `argMax(field, time)`, `argMin`, `max(time)` and `min(time)`, grouped by tags
+//! - `DISTINCT` and `GROUP BY` of tags, and aggregates such as `count(DISTINCT tag)`, for which any one row will do
 //!
 //! A series lies in one partition, so a row cannot be among the first N of that if N rows of its own series come before
 //! it. The node may leave such rows out. It keeps all that tie in the first sort key, so further keys do not matter.
+//! The tag index could not serve the last form, because it does not know at which times a series has points.
 //!
 //! Nothing else may see the rows that are left out. A window step must therefore compute only the row number, and
 //! reach the filter through `Expression` and `Filter` steps alone.
@@ -18,12 +20,15 @@ use sql_syntax::tokenize;
 
 use super::constant::Constant;
 use super::rows::RowSet;
-use super::step::{Columns, advance, aggregate_name, kind, list, text};
+use super::step::{Columns, advance, aggregate_name, column_names, kind, list, text};
 use super::time::Comparison;
 use super::value::Value;
 
 /// The index of the time among a table's columns.
 const TIME_COLUMN: u32 = 0;
+
+/// The aggregates that depend only on which values there are, and not on how often or in which order they come.
+const SET_AGGREGATES: [&str; 4] = ["min", "max", "uniq", "uniqExact"];
 
 /// A scan of which only the first rows of each series matter.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -96,15 +101,39 @@ impl Ranking {
         Self::first_rows(key, u32::try_from(count.max(1)).ok()?, rows)
     }
 
-    /// Describes an `Aggregating` step that consumes `rows`, if it looks only at the ends of series.
+    /// Describes a `Sorting` step that consumes `rows`, if it has a limit. That limit includes the query's offset.
+    pub fn from_sorting(step: &Json, key: SortKey, rows: &RowSet) -> Option<Self> {
+        let count = u32::try_from(step["Limit"].as_u64()?).ok()?;
+        Self::first_rows(key, count, rows).filter(|_| count > 0)
+    }
+
+    /// Describes a `Distinct` step that consumes `rows`, if only tags leave it and it compares them all.
+    pub fn from_distinct(step: &Json, columns: &Columns<'_, Value>, rows: &RowSet) -> Option<Self> {
+        let keys = step["Columns"].as_array()?;
+        let has_only_keys = column_names(step).all(|name| keys.iter().any(|key| key == name));
+        if !has_only_keys || !are_tags(keys, columns) {
+            return None;
+        }
+        Self::any_row(rows)
+    }
+
+    /// Describes an `Aggregating` step that consumes `rows`, if it looks only at tags, or only at the ends of series.
     pub fn from_aggregation(
         step: &Json,
         columns: &Columns<'_, Value>,
         rows: &RowSet,
     ) -> Option<Self> {
-        let aggregates = list(step, "Aggregates");
-        if aggregates.is_empty() || !are_tags(step["Keys"].as_array()?, columns) {
+        if !are_tags(step["Keys"].as_array()?, columns) {
             return None;
+        }
+
+        let aggregates = list(step, "Aggregates");
+        let is_of_tag_values = |aggregate: &Json| {
+            SET_AGGREGATES.contains(&aggregate_name(aggregate))
+                && are_tags(list(aggregate, "Arguments"), columns)
+        };
+        if aggregates.iter().all(is_of_tag_values) {
+            return Self::any_row(rows);
         }
 
         // `argMax` skips the rows in which its field is null. The last row still makes the group exist.
@@ -129,6 +158,15 @@ impl Ranking {
             top: top.collect(),
             rows: rows.clone(),
         })
+    }
+
+    /// Asks for the last row of each series, which is the most likely one to be in memory or in a cache.
+    fn any_row(rows: &RowSet) -> Option<Self> {
+        let key = SortKey {
+            column: TIME_COLUMN,
+            is_ascending: false,
+        };
+        Self::first_rows(key, 1, rows)
     }
 
     fn first_rows(key: SortKey, count: u32, rows: &RowSet) -> Option<Self> {

@@ -225,6 +225,39 @@ impl RowSet {
         Self::from_ranges(ranges).widened_if(true)
     }
 
+    /// The rows of all series at the times of this set.
+    pub fn without_tags(&self) -> Self {
+        let ranges = self.ranges.iter().map(|range| RowRange {
+            min_time: range.min_time,
+            max_time: range.max_time,
+            ..RowRange::ALL
+        });
+        Self::from_ranges(ranges).widened_if(true)
+    }
+
+    /// The rows of another table, at any time, whose tags can equal those of a row of this set. Each pair has the
+    /// column of a tag here, and that of the tag there.
+    pub fn matching_tags(&self, pairs: &[(u32, u32)]) -> Self {
+        let translate = |range: &RowRange| {
+            pairs
+                .iter()
+                .try_fold(RowRange::ALL, |matching, &(own, other)| {
+                    let values = range.tags.get(&own).map(|values| (other, values.clone()));
+                    let tests = range
+                        .tests
+                        .iter()
+                        .filter(|(column, _)| *column == own)
+                        .map(|(_, test)| (other, test.clone()));
+                    matching.intersection(&RowRange {
+                        tags: values.into_iter().collect(),
+                        tests: tests.collect(),
+                        ..RowRange::ALL
+                    })
+                })
+        };
+        Self::from_ranges(self.ranges.iter().filter_map(translate)).widened_if(true)
+    }
+
     pub fn into_ranges(mut self) -> Vec<ScanRange> {
         self.ranges.sort();
         let listed = |(column, values): (u32, BTreeSet<String>)| TagCondition {
@@ -334,6 +367,12 @@ mod tests {
             let negation = a.negation();
             let is_in_negation = contains(&negation, time, tags);
             prop_assert!(is_in_negation != in_a || (is_in_negation && negation.is_widened));
+        }
+
+        #[test]
+        fn row_with_the_tag_of_a_row_in_the_set_matches_at_any_time(set in sets(), times in [0..20_i64, 0..20_i64], tags in [0..3_u8, 0..3_u8, 0..3_u8]) {
+            let is_matched = contains(&set.matching_tags(&[(0, 1)]), times[1], [tags[2], tags[0]]);
+            prop_assert!(is_matched || !contains(&set, times[0], [tags[0], tags[1]]));
         }
     }
 

@@ -8,7 +8,9 @@ use std::sync::mpsc::{self, Receiver, Sender};
 use std::{collections::HashMap, thread};
 
 use parking_lot::Mutex;
-use sql_protocol::{Done, EngineError, EngineMessage, Event, NodeMessage, OpenScan, Request, Run};
+use sql_protocol::{
+    Done, EngineError, EngineMessage, EstimateRows, Event, NodeMessage, OpenScan, Request, Run,
+};
 
 use super::process;
 
@@ -17,6 +19,8 @@ pub struct Control {
     /// Held while a frame is written.
     sending: Mutex<()>,
     pending: Mutex<PendingScans>,
+    /// Only the thread that plans a statement asks for estimates, one at a time.
+    estimate_waiter: Mutex<Option<Sender<u64>>>,
 }
 
 #[derive(Default)]
@@ -31,6 +35,7 @@ impl Control {
             socket,
             sending: Mutex::default(),
             pending: Mutex::default(),
+            estimate_waiter: Mutex::default(),
         }
     }
 
@@ -66,6 +71,10 @@ impl Control {
                 let waiter = self.pending.lock().waiters.remove(&opened.scan_id);
                 waiter.is_some_and(|waiter| waiter.send(socket).is_ok())
             }
+            (Some(Request::RowEstimate(rows)), _) => {
+                let waiter = self.estimate_waiter.lock().take();
+                waiter.is_some_and(|waiter| waiter.send(rows).is_ok())
+            }
             _ => false,
         };
         if !is_delivered {
@@ -97,6 +106,14 @@ impl Control {
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => process::exit(0),
             Err(error) => process::abort(&format!("cannot write to the control socket: {error}")),
         }
+    }
+
+    /// Sends the request, and waits for the node's estimate.
+    pub fn estimate_rows(&self, request: EstimateRows) -> io::Result<u64> {
+        let (waiter, rows) = mpsc::channel();
+        *self.estimate_waiter.lock() = Some(waiter);
+        self.send(Event::EstimateRows(request));
+        rows.recv().map_err(io::Error::other)
     }
 
     /// Gives the request an id, sends it, and waits for the socket that carries the rows.

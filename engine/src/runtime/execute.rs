@@ -11,8 +11,10 @@ use hyperbytedb_engine::error::{self, code, engine_error, read_only};
 use hyperbytedb_engine::parameters;
 use hyperbytedb_engine::pushdown::{Planner, ScanPlan, table_filters};
 use hyperbytedb_engine::rewrite::{self, Analyzer, Circumstances, Corrections, Rewritten};
-use hyperbytedb_engine::settings::{counts_rows, limits_result, prevents_planning};
-use hyperbytedb_engine::statement::{Statement, lists_databases};
+use hyperbytedb_engine::settings::{
+    SWAP_JOIN, counts_rows, fixes_join_order, limits_result, prevents_planning,
+};
+use hyperbytedb_engine::statement::{Assignment, Statement, lists_databases};
 use sql_protocol::{Done, EngineError, Run, Start};
 use sql_syntax::{StatementParts, quote_string};
 
@@ -209,6 +211,8 @@ impl Executor {
         connection
             .set((statement.settings.iter()).filter(|setting| limits_result(&setting.name)))?;
 
+        self.order_join(&connection, &statement, &plan)?;
+
         let planned_tables: Vec<u32> = plan.tables.keys().copied().collect();
         self.scans.allow(plan, planned_at);
         if statement.explains_plan() {
@@ -258,6 +262,21 @@ impl Executor {
             is_rehearsal,
         };
         rewrite::rewrite(statement, &circumstances, &self.runner(connection))
+    }
+
+    /// Lets the statement's join keep its left side in memory, if that is the smaller one.
+    fn order_join(
+        &self,
+        connection: &Connection,
+        statement: &Statement<'_>,
+        plan: &ScanPlan,
+    ) -> Result<(), EngineError> {
+        if statement.setting_names().any(fixes_join_order)
+            || !plan.should_swap_join(|request| self.control.estimate_rows(request).ok())
+        {
+            return Ok(());
+        }
+        connection.set([Assignment::new(SWAP_JOIN, "true")].iter())
     }
 
     fn widen_means(
@@ -395,6 +414,9 @@ impl Executor {
         message = message.replace(&format!(" {}", output::clause(&run.format)), "");
         if let Ok(directory) = std::env::current_dir() {
             message = message.replace(&format!("{}/", directory.display()), "");
+        }
+        if code == code::MEMORY_LIMIT_EXCEEDED && error::has_asof_join(&run.text) {
+            message = format!("{message}; {}", error::ASOF_MEMORY_ADVICE);
         }
         if code == code::UNKNOWN_TABLE && run.database.is_empty() {
             message = message.replace(&format!("{FALLBACK_DATABASE}."), "");

@@ -197,6 +197,10 @@ impl Node {
                             write_scan(writer, rows, &scan, self.finishes_scans).ok()
                         });
                     }
+                    Event::EstimateRows(request) => {
+                        let rows = self.rows[&request.table_id].len();
+                        self.send(Request::RowEstimate(rows as u64));
+                    }
                     Event::Done(done) => break answer.done = done,
                 }
             }

@@ -1,8 +1,11 @@
-"""The queries with joins and windows, in ClickHouse's and in DuckDB's dialect.
+"""The queries with joins, windows and first looks, in ClickHouse's and in DuckDB's dialect.
 
-They were chosen before either engine was measured. Do not change one to improve its ratio. The ClickHouse text is what
-a user would write. The DuckDB text is the fastest form that is known: it never casts `time`, and it computes buckets
-with integers, because its functions for times with a zone are much slower. It returns times as seconds since 1970.
+The first ten were chosen before either engine was measured. The last three are ordinary statements that depend on the
+planner, and are slow without it. Do not change a query to improve its ratio.
+
+The ClickHouse text is what a user would write. The DuckDB text is the fastest form that is known: it never casts
+`time`, and it computes buckets with integers, because its functions for times with a zone are much slower. It returns
+times as seconds since 1970.
 
 Every result has a total order, so that the two can be compared row by row.
 """
@@ -127,5 +130,25 @@ QUERIES = (
              lengths AS (SELECT host, max(seen) - min(seen) AS duration FROM numbered GROUP BY host, episode)
         SELECT host, count(*) AS episodes, max(duration) AS longest FROM lengths GROUP BY host ORDER BY host
         """,
+    ),
+    in_both_dialects(
+        "Join with the small table first: CPU at the moment of each kind of event",
+        """
+        SELECT e.kind, count(*) AS samples, avg(c.usage_user) AS cpu_mean
+        FROM events AS e JOIN cpu AS c ON e.host = c.host AND e.time = c.time
+        GROUP BY e.kind ORDER BY e.kind
+        """,
+    ),
+    in_both_dialects(
+        "ASOF join of one host: CPU before each of its events",
+        """
+        SELECT e.version, c.usage_user
+        FROM events AS e ASOF JOIN cpu AS c ON e.host = c.host AND e.time >= c.time
+        WHERE e.host = 'host_1' ORDER BY e.time
+        """,
+    ),
+    in_both_dialects(
+        "A first look: the ten oldest rows",
+        "SELECT {second} AS seen, host, region, usage_user, usage_system FROM cpu ORDER BY time, host LIMIT 10",
     ),
 )

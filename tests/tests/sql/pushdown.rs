@@ -3,6 +3,8 @@
 //! `SQL_STATEMENTS` sets the number of random statements.
 
 mod conditions;
+mod joins;
+mod local_days;
 mod rankings;
 mod shortcuts;
 mod statements;

@@ -359,6 +359,7 @@ impl<'a> Generator<'a> {
             "tag condition" => TAG_COMPARISONS,
             _ => match super::shortcuts::templates(kind)
                 .or_else(|| super::rankings::templates(kind))
+                .or_else(|| super::joins::templates(kind))
             {
                 Some(templates) => templates,
                 None => return self.token(kind),

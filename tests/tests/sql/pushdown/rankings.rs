@@ -1,4 +1,4 @@
-//! Sending only the top rows of each series never changes what `row_number()`, `LIMIT BY` or `argMax` select.
+//! Sending only the top rows of each series never changes what `row_number()`, `LIMIT`, `DISTINCT` or `argMax` select.
 
 use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Reply, Sandbox, setting};
@@ -26,6 +26,14 @@ pub const STATEMENTS: &[&str] = &[
     "SELECT host, region, <end>, <end> AS second FROM cpu GROUP BY host, region",
     "SELECT host, region, <end>, <end> AS second FROM cpu WHERE <present> AND <simple> GROUP BY host, region",
     "SELECT host, min(time), max(time) FROM cpu WHERE <present> GROUP BY ROLLUP(host)",
+    "SELECT * FROM cpu WHERE <present> ORDER BY <key> <order>, time, host, region LIMIT <first rows>",
+    "SELECT toString(<key> AS k) FROM cpu WHERE time > '<nanosecond>' AND <present> ORDER BY k <order> LIMIT <first rows>",
+    "SELECT * FROM cpu WHERE <simple> ORDER BY region <order>, <key> <order>, time, host LIMIT <first rows>",
+    "SELECT * FROM cpu WHERE <present> ORDER BY <key> <order> LIMIT <first rows> WITH TIES",
+    "SELECT DISTINCT <series key> FROM cpu WHERE <present> AND <simple>",
+    "SELECT <series key> FROM cpu WHERE <simple> GROUP BY ALL",
+    "SELECT region, count(DISTINCT host), min(host) FROM cpu WHERE <present> GROUP BY ROLLUP(region)",
+    "SELECT count(DISTINCT host), uniq(host, region) FROM cpu WHERE <present> AND <simple>",
 ];
 
 #[rustfmt::skip]
@@ -37,7 +45,7 @@ pub fn templates(kind: &str) -> Option<&'static [&'static str]> {
         "partition" => &["", "PARTITION BY host", "PARTITION BY region", "PARTITION BY region, host", "PARTITION BY toString(host)", "PARTITION BY host, toDate(time)"],
         "place" => &["r = 1", "r = 3", "r BETWEEN 2 AND 4", "r BETWEEN 1 AND 30", "r BETWEEN 1 AND 2", "r = 1", "r <compare> 3", "5 <compare> r"],
         "numbering" => &["row_number()", "row_number()", "rank()"],
-        "present" => &["v IS NOT NULL", "v IS NOT NULL", "NOT v IS NULL", "v IS NOT NULL AND n IS NOT NULL", "n IS NOT NULL", "true", "v IS NULL", "(v IS NOT NULL OR host = 'a')"],
+        "present" => &["@v IS NOT NULL", "@v IS NOT NULL", "NOT @v IS NULL", "@v IS NOT NULL AND @n IS NOT NULL", "@n IS NOT NULL", "true", "@v IS NULL", "(@v IS NOT NULL OR @host = 'a')"],
         "first rows" => &["1", "3", "2 OFFSET 3", "40"],
         "series key" => &["host", "host", "region", "host, region", "n"],
         "end" => &["argMax(v, time)", "argMax(v, time)", "argMin(v, time)", "argMax(n, time)", "argMin(n, time)", "max(time)", "min(time)", "argMax(host, time)", "count()"],
@@ -132,6 +140,30 @@ const FORMS: &[(&str, bool)] = &[
     ("SELECT host, time FROM cpu WHERE v IS NOT NULL ORDER BY host, time DESC LIMIT 1, 2 BY host", true),
     ("SELECT host, region, argMax(v, time) - argMin(n, time) FROM cpu GROUP BY host, region", true),
     ("SELECT host, max(time) FROM cpu GROUP BY host", true),
+    ("SELECT * FROM cpu ORDER BY time, host, region LIMIT 10", true),
+    ("SELECT * FROM cpu WHERE time > '2021-03-28' ORDER BY time, host, region LIMIT 10 OFFSET 30", true),
+    ("SELECT * FROM cpu WHERE v IS NOT NULL ORDER BY time DESC, host, region LIMIT 10", true),
+    ("SELECT * FROM cpu ORDER BY v DESC, time, host, region LIMIT 10", true),
+    ("SELECT DISTINCT host FROM cpu WHERE time < '2021-03-27' ORDER BY host", true),
+    ("SELECT host, region FROM cpu WHERE v IS NOT NULL GROUP BY host, region", true),
+    ("SELECT region, count(DISTINCT host) FROM cpu GROUP BY region", true),
+    ("SELECT * FROM cpu ORDER BY v NULLS FIRST, time, host, region LIMIT 10", false),
+    ("SELECT * FROM cpu ORDER BY time LIMIT 10 WITH TIES", false),
+    ("SELECT * FROM cpu ORDER BY time, host, region LIMIT -10", false),
+    ("SELECT * FROM cpu ORDER BY time, host, region LIMIT 0.1", false),
+    ("SELECT * FROM cpu WHERE n > 20 ORDER BY time, host, region LIMIT 10", false),
+    ("SELECT time, arrayJoin(if(n > 25, [1], [])) FROM cpu ORDER BY time LIMIT 10", false),
+    ("SELECT time FROM cpu ARRAY JOIN if(n > 25, [1], []) AS one ORDER BY time LIMIT 10", false),
+    ("SELECT time, count() OVER () FROM cpu ORDER BY time LIMIT 10", false),
+    ("SELECT DISTINCT n FROM cpu ORDER BY n LIMIT 10", false),
+    ("SELECT time, (SELECT count() FROM cpu) FROM cpu ORDER BY time LIMIT 10", false),
+    ("SELECT time FROM cpu ORDER BY time LIMIT 10 SETTINGS exact_rows_before_limit = 1", false),
+    ("SELECT DISTINCT host FROM cpu ORDER BY time", false),
+    ("SELECT DISTINCT host FROM cpu WHERE n = 3", false),
+    ("SELECT DISTINCT host, toDate(time) FROM cpu", false),
+    ("SELECT count(DISTINCT host), count(region) FROM cpu", false),
+    ("SELECT uniqExact(host, n) FROM cpu", false),
+    ("SELECT uniqExactIf(host, n = 3) FROM cpu", false),
     ("SELECT * FROM cpu ORDER BY v NULLS /**/ first, time, region LIMIT 2 BY host", false),
     ("SELECT * FROM cpu ORDER BY v, time, host, region LIMIT 2 BY n", false),
     ("SELECT * FROM (SELECT * FROM cpu ORDER BY v, time, region) WHERE n > 0 ORDER BY v, time, region LIMIT 2 BY host", false),

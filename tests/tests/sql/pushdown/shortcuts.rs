@@ -27,6 +27,11 @@ const STATEMENTS: &[&str] = &[
      SELECT * FROM c WHERE <tag condition> UNION ALL SELECT * FROM c WHERE t <compare> <constant>",
     "SELECT host, <aggregate> FROM cpu WHERE time > (SELECT max(time) FROM cpu WHERE <condition>) - INTERVAL 30 HOUR GROUP BY host",
     "SELECT db.cpu.host, <aggregate>, min(db.cpu.n) FROM db.cpu WHERE <simple> GROUP BY db.cpu.host",
+    "SELECT <local date> AS t, region, <aggregate> FROM cpu GROUP BY t, region",
+    "SELECT <local date> AS t, <aggregate> FROM cpu WHERE <simple> AND <local date> <compare> <constant> GROUP BY t",
+    "SELECT <bucket> AS t, host, <aggregate of v>, <aggregate of v> AS second FROM cpu WHERE <present> GROUP BY t, host",
+    "SELECT toStartOfMinute(time) AS t, host, <aggregate of v> FROM cpu WHERE v IS NOT NULL AND <simple> GROUP BY ROLLUP(t, host)",
+    "SELECT <aggregate of v>, <aggregate> AS second FROM cpu WHERE <simple> AND <present>",
     "SELECT max(time) FROM cpu WHERE <simple>",
     "SELECT * FROM cpu WHERE <simple> ORDER BY time DESC, host, region LIMIT <limit>",
     "SELECT time FROM cpu WHERE <simple> OR <condition> ORDER BY time DESC LIMIT <limit>",
@@ -70,6 +75,18 @@ const BUCKETS: &[&str] = &[
     "toStartOfDay(toStartOfHour(time), <zone>)",
 ];
 
+const LOCAL_DATES: &[&str] = &[
+    "toStartOfDay(time, <zone>)",
+    "toStartOfDay(time, 'Europe/Berlin')",
+    "toDate(time, <zone>)",
+    "toMonday(time, 'Europe/Berlin')",
+    "toStartOfWeek(time, 1, <zone>)",
+    "toStartOfMonth(time, 'America/New_York')",
+    "date_trunc('day', time, <zone>)",
+    "toStartOfInterval(time, <interval>, 'Europe/Berlin')",
+    "toStartOfInterval(toDateTime(time), INTERVAL 2 DAY, <zone>)",
+];
+
 const SIMPLE_CONDITIONS: &[&str] = &[
     "time <compare> <constant>",
     "time <compare> '<nanosecond>'",
@@ -84,7 +101,9 @@ const SIMPLE_CONDITIONS: &[&str] = &[
 pub fn templates(kind: &str) -> Option<&'static [&'static str]> {
     Some(match kind {
         "aggregate" => AGGREGATES,
+        "aggregate of v" => &["count(v)", "sum(v)", "avg(v)", "min(v)", "max(v)"],
         "bucket" => BUCKETS,
+        "local date" => LOCAL_DATES,
         "simple" => SIMPLE_CONDITIONS,
         "ranking" => super::rankings::STATEMENTS,
         "limit" => &["1", "10", "5 OFFSET 700"],
@@ -137,7 +156,7 @@ fn sandbox() -> Sandbox {
         .with("compaction", "interval_secs", "1")
 }
 
-fn pushdown(reply: &Reply) -> bool {
+pub fn pushdown(reply: &Reply) -> bool {
     let timing = reply.header("server-timing");
     ["aggregates", "newest", "top"]
         .iter()
@@ -332,6 +351,43 @@ fn group_whose_points_lack_the_field_is_in_the_result() {
         );
         let first_day = "SELECT host, max(v) FROM m WHERE time < 5 GROUP BY host ORDER BY host";
         assert_eq!(sql.rows(first_day), json!([["a", 1], ["b", null]]));
+        node.client().flush();
+    }
+}
+
+#[test]
+fn condition_that_a_field_is_not_null_gets_aggregates_only_if_all_are_of_that_field() {
+    let sandbox = Sandbox::new();
+    let (node, sql) = start_with_database(&sandbox);
+    sql.write(&format!(
+        "m,host=a v=1,w=5 1\nm,host=a w=7 2\nm,host=a v=3 3\nm,host=b w=1 2\nm,host=a w=1 {DAY}\nm,host=c v=0,s=\"x\" {DAY}"
+    ));
+    for _storage in ["memory", "files"] {
+        let means = "SELECT host, avg(v), count(v) FROM m WHERE v IS NOT NULL GROUP BY host, toDate(time) ORDER BY host";
+        assert_eq!(sql.rows(means), json!([["a", 2, 2], ["c", 0, 1]]));
+
+        for (aggregates, condition, is_pushed) in [
+            ("avg(v), min(v), max(v), sum(v)", "v IS NOT NULL", true),
+            ("count(v)", "host != 'c' AND NOT v IS NULL", true),
+            ("avg(v), count()", "v IS NOT NULL", false),
+            ("avg(v), sum(w)", "v IS NOT NULL", false),
+            ("count(v), sum(v IS NOT NULL)", "v IS NOT NULL", false),
+            ("avg(v)", "w IS NOT NULL", false),
+            ("avg(v)", "v IS NOT NULL AND w IS NOT NULL", false),
+            ("avg(v)", "v IS NOT NULL OR host = 'b'", false),
+            ("avg(v)", "v IS NOT NULL AND v > 1", false),
+            ("avg(v)", "v IS NULL", false),
+            ("count(s)", "s IS NOT NULL", false),
+        ] {
+            let statement = format!(
+                "SELECT host, {aggregates} FROM m WHERE {condition} GROUP BY host, toDate(time)"
+            );
+            let pushed = sql.send(&statement);
+            let plain = sql.with("pushdown", "false").send(&statement);
+            assert_eq!(pushed.status, 200, "{statement}: {}", pushed.text());
+            assert_eq!(result(&pushed), result(&plain), "{statement}");
+            assert_eq!(pushdown(&pushed), is_pushed, "{statement}");
+        }
         node.client().flush();
     }
 }

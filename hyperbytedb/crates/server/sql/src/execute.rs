@@ -199,6 +199,12 @@ impl Execution<'_> {
                 .map_err(|error| self.socket_error(&error))?
             {
                 Event::OpenScan(request) => self.start_scan(scope, &request, &mut source)?,
+                Event::EstimateRows(request) => {
+                    let rows = source.estimate_rows(request, self.context)?;
+                    self.process
+                        .send(Request::RowEstimate(rows), None)
+                        .map_err(|error| self.socket_error(&error))?;
+                }
                 Event::Output(bytes) => output(&bytes)?,
                 Event::Done(done) => return Ok(done),
             }

@@ -14,7 +14,7 @@ use auth::Identity;
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::read::{TableColumn, aggregate_table, scan_table};
-use sql_protocol::OpenScan;
+use sql_protocol::{EstimateRows, OpenScan};
 use storage::{Engine, ReadView, TimeSpan};
 
 use self::request::ScanRequest;
@@ -66,6 +66,34 @@ impl<'a> ScanSource<'a> {
             request: ScanRequest::new(request, &table.columns, threads)?,
             view: self.view(table)?,
         })
+    }
+
+    /// Estimates the number of rows as if each file had them spread evenly over its time and its series.
+    ///
+    /// # Errors
+    /// As [`Self::open`], and when the statement is cancelled.
+    pub fn estimate_rows(
+        &mut self,
+        EstimateRows { table_id, ranges }: EstimateRows,
+        context: &QueryContext,
+    ) -> Result<u64, SqlError> {
+        let scan_of_times = OpenScan {
+            table_id,
+            columns: vec![0],
+            ranges,
+            ..OpenScan::default()
+        };
+        let TableScan { view, request } = self.open(&scan_of_times, 1)?;
+
+        let mut rows = 0;
+        for range in &request.ranges {
+            let mut part = view.within(range.time);
+            if let Some(filter) = &range.series {
+                part.select(context.select_series(&view.table, filter)?);
+            }
+            rows += part.prorate_slice_rows(range.time);
+        }
+        Ok(rows)
     }
 
     fn view(&mut self, visible: &VisibleTable) -> Result<Arc<ReadView>, SqlError> {

@@ -60,11 +60,22 @@ impl ScanRequest {
         };
         scan.add_ranges(request, table)?;
         if let Some(partials) = &request.partials {
-            let has_field = (scan.columns.iter()).any(|key| matches!(key, TableColumn::Field(_)));
-            if has_field || partials.periods.len() > PERIODS_MAX {
+            if partials.periods.len() > PERIODS_MAX {
                 return Err(SqlError::protocol("partial aggregates have invalid cells"));
             }
-            let calls = calls.iter().map(|call| aggregate_call(*call, table));
+
+            let key_count = (scan.columns.iter())
+                .take_while(|column| !matches!(column, TableColumn::Field(_)))
+                .count();
+            scan.columns.truncate(key_count);
+            let calls = request.columns[key_count..]
+                .iter()
+                .map(|&column| PartialCall {
+                    function: PartialFunction::Min.into(),
+                    column,
+                })
+                .chain(calls.iter().copied())
+                .map(|call| aggregate_call(call, table));
             scan.partials = Some(PartialAggregates {
                 keys: scan.columns.clone(),
                 calls: calls.collect::<Result<_, _>>()?,
