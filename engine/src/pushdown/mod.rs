@@ -282,7 +282,8 @@ impl Planner<'_> {
         if !narrows {
             scans.joins.fill(None);
         }
-        // Table filters would not apply to a partial table, which has another name.
+        // Table filters would not apply to a partial table, which has another name. Cells assume that a time without
+        // a zone is UTC.
         let may_aggregate =
             !self.counts_rows && !self.has_session_zone && self.table_filters.is_empty();
         for scan in scans.tables.values_mut() {

@@ -4,6 +4,9 @@
 //! tables by streams of partial aggregates, and their calls by merges. Conditions and keys stay as they are, so
 //! ClickHouse still decides which cells count and to which group they belong. The new text is planned as well, and is
 //! used only if its plan does the same as the first and gives the same columns.
+//!
+//! The text is matched to the plan only by tables and calls. If two queries have the same calls of one table, both are
+//! therefore rewritten. If one of them does not qualify, the new plan is refused, and the whole statement gets rows.
 
 use std::collections::BTreeSet;
 

@@ -11,6 +11,8 @@
 //!
 //! Nothing else may see the rows that are left out. A window step must therefore compute only the row number, and
 //! reach the filter through `Expression` and `Filter` steps alone.
+//!
+//! `argMax` needs the last row that has its field, so the node reads the whole of a series that never has it.
 
 use std::collections::{BTreeMap, BTreeSet};
 

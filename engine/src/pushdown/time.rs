@@ -4,6 +4,9 @@
 //! the row's time its result can be. Time zones are not computed, since another copy of their rules could differ from
 //! ClickHouse's; a zone other than UTC adds a day to both distances. Outside the range of `DateTime` the functions wrap
 //! around or saturate, so rows from before 1970 and after 2105 are always included.
+//!
+//! A `time_bucket` with a time zone may be rewritten to arithmetic on `time`, which is not followed here. That happens if
+//! its length is not whole hours and its buckets begin at other moments than in UTC, as with 20 minutes in Kolkata.
 
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime};
 
