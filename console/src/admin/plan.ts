@@ -7,6 +7,8 @@ export interface Change {
   warnings?: string[]
   /** Whether it deletes something. */
   isDestructive?: boolean
+  /** Makes a change that InfluxQL cannot express. `statement` then only describes its request. */
+  send?(): Promise<unknown>
 }
 
 /** A change, or the reason why the form's input does not make one. */

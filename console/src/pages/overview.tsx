@@ -4,6 +4,7 @@ import { useCurrent } from '../current'
 import { bytes, count } from '../format'
 import { FirstPoints } from '../parts/first-points'
 import { type Column, Rows } from '../parts/list'
+import { NewBucket } from '../parts/new-bucket'
 import { NewDatabase } from '../parts/new-database'
 import { NodeTiles } from '../parts/node-tiles'
 import { Page } from '../parts/page'
@@ -100,8 +101,14 @@ function Databases(): JSX.Element {
 
 export function Overview(): JSX.Element {
   const { isAdmin } = useAccess()
+  const tools = (
+    <>
+      <NewDatabase />
+      <NewBucket />
+    </>
+  )
   return (
-    <Page title="Overview" tools={isAdmin && <NewDatabase />}>
+    <Page title="Overview" tools={isAdmin && tools}>
       <NodeTiles />
       <Databases />
     </Page>

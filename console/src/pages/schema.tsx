@@ -7,6 +7,7 @@ import { typingRests, useLast, useLoaded } from '../loaded'
 import { askToChange } from '../parts/change'
 import { FirstPoints } from '../parts/first-points'
 import { Measurement } from '../parts/measurement'
+import { NewBucket } from '../parts/new-bucket'
 import { NewDatabase } from '../parts/new-database'
 import { Page } from '../parts/page'
 import { Policies } from '../parts/policies'
@@ -30,6 +31,7 @@ export function Schema({ parameters }: { parameters: Parameters }): JSX.Element 
     <>
       {database && <DatabaseSelect database={database} all={databases} onChange={(db) => go('schema', { db })} />}
       {isAdmin && <NewDatabase />}
+      {isAdmin && <NewBucket />}
       {isAdmin && database && <DatabaseTools database={database} />}
     </>
   )

@@ -36,7 +36,8 @@ export function Tokens(): JSX.Element {
       {isOpen && (
         <p class="verdict doubtful">
           Authentication is off, so tokens protect nothing. To turn it on, create an admin, set{' '}
-          <code>auth.enabled = true</code> and restart the node.
+          <code>auth.enabled = true</code> and restart the node. Until then, a client may send any text as its token. A
+          real token needs an admin, whom you can create on the Users page.
         </p>
       )}
       <List

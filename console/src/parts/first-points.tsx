@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { link } from '../route'
 import { useSession } from '../server/access'
-import { nodeUrl } from '../server/request'
+import { clientUrl } from '../server/request'
 import { Command } from './command'
 
 /** A text as one word of a shell. */
@@ -11,7 +11,7 @@ const word = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`
 export function FirstPoints({ database }: { database?: string }): JSX.Element {
   const { admin, user } = useSession().session ?? {}
   if (!admin && !database) return <p class="empty">You have no privileges on any database. An admin can grant them.</p>
-  const url = nodeUrl().replace(/\/$/, '')
+  const url = clientUrl()
   const as = user ? ` --user ${word(user)}` : ''
   const create = `curl${as} ${word(`${url}/query`)} --data-urlencode 'q=CREATE DATABASE demo'`
   const target = `${url}/write?db=${encodeURIComponent(database ?? 'demo')}`
@@ -35,6 +35,9 @@ export function FirstPoints({ database }: { database?: string }): JSX.Element {
       <p>
         Clients of InfluxDB 1.x and 2.x connect to <code>{url}</code>. Query in InfluxQL, Flux or SQL.
       </p>
+      {admin && !database && (
+        <p>For a client of 2.x, create a bucket on the Overview page, and then a token on the Tokens page.</p>
+      )}
     </section>
   )
 }

@@ -10,7 +10,27 @@ import { StatementDialog } from './statement-form'
 
 export const DURATION_HINT = 'Older points are deleted. For example 12h, 30d or 52w; INF keeps points forever.'
 
-const EMPTY_INPUT = { name: '', duration: 'INF' }
+interface Input {
+  name: string
+  duration: string
+}
+
+export const EMPTY_INPUT: Input = { name: '', duration: 'INF' }
+
+/** The fields of a new database or bucket. */
+export function NameAndDuration({ value, onChange }: { value: Input; onChange(value: Input): void }): JSX.Element {
+  return (
+    <>
+      <TextField label="Name" isFirst value={value.name} onChange={(name) => onChange({ ...value, name })} />
+      <TextField
+        label="Retention duration"
+        hint={DURATION_HINT}
+        value={value.duration}
+        onChange={(duration) => onChange({ ...value, duration })}
+      />
+    </>
+  )
+}
 
 function NewDatabaseDialog({ onClose }: { onClose(): void }): JSX.Element {
   const [input, setInput] = useDraft('new database', EMPTY_INPUT)
@@ -33,13 +53,8 @@ function NewDatabaseDialog({ onClose }: { onClose(): void }): JSX.Element {
       onDone={finish}
       onClose={onClose}
     >
-      <TextField label="Name" isFirst value={name} onChange={(name) => setInput({ ...input, name })} />
-      <TextField
-        label="Retention duration"
-        hint={DURATION_HINT}
-        value={duration}
-        onChange={(duration) => setInput({ ...input, duration })}
-      />
+      <p>For a client of InfluxDB 2.x, use “New bucket” instead, because some of them do not find a database.</p>
+      <NameAndDuration value={input} onChange={setInput} />
     </StatementDialog>
   )
 }

@@ -1,11 +1,12 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { useLoaded } from '../loaded'
-import { createToken, describePermission, loadBucketNames, type Permission } from '../server/tokens'
-import { Command } from './command'
+import { loadBucketNames, loadOrganizationName } from '../server/buckets'
+import { createToken, describePermission, type Permission } from '../server/tokens'
 import { TextField } from './form-fields'
 import { List } from './list'
 import { Modal } from './modal'
+import { type ClientSettings, NewTokenSettings } from './new-token-settings'
 import { Problem } from './problem'
 
 /** A row of the form. Without a name, it stands for all buckets. */
@@ -23,7 +24,18 @@ const loadResources = async (signal: AbortSignal): Promise<Resource[]> => [
   ...(await loadBucketNames(signal)).map((name) => ({ type: 'buckets', name })),
 ]
 
-function TokenForm({ onCreated, onCancel }: { onCreated(text: string): void; onCancel(): void }): JSX.Element {
+/** The names of the buckets that the permissions cover, in the order of the form. */
+const coveredBuckets = (resources: Resource[], permissions: Permission[]): string[] =>
+  resources
+    .flatMap(({ name }) => name ?? [])
+    .filter((name) => permissions.some(({ resource }) => resource.name === undefined || resource.name === name))
+
+interface FormProps {
+  onCreated(settings: ClientSettings): void
+  onCancel(): void
+}
+
+function TokenForm({ onCreated, onCancel }: FormProps): JSX.Element {
   const resources = useLoaded('buckets', loadResources)
   const [description, setDescription] = useState('')
   const [permissions, setPermissions] = useState<Permission[]>([])
@@ -34,7 +46,10 @@ function TokenForm({ onCreated, onCancel }: { onCreated(text: string): void; onC
     event.preventDefault()
     setRunning(true)
     try {
-      onCreated(await createToken({ description, permissions: granted }))
+      // The token comes last, because a failure after it would lose its text.
+      const organization = await loadOrganizationName()
+      const token = await createToken({ description, permissions: granted })
+      onCreated({ token, organization, buckets: coveredBuckets(resources.value ?? [], permissions) })
     } catch (error) {
       setError(error as Error)
       setRunning(false)
@@ -65,6 +80,7 @@ function TokenForm({ onCreated, onCancel }: { onCreated(text: string): void; onC
           { name: 'Write', cell: (resource) => checkbox('write', resource) },
         ]}
       />
+      <p>Some clients, such as Home Assistant, look for their bucket in a list, and so need Read as well as Write.</p>
       <p class="statement" aria-live="polite">
         {permissions.length ? granted.map(describePermission).join(', ') : 'Choose at least one right.'}
       </p>
@@ -83,15 +99,15 @@ function TokenForm({ onCreated, onCancel }: { onCreated(text: string): void; onC
 
 /** Asks for the rights of a token, creates it, and shows it for the only time. */
 export function NewTokenDialog({ onClose }: { onClose(): void }): JSX.Element {
-  const [text, setText] = useState<string>()
+  const [settings, setSettings] = useState<ClientSettings>()
   return (
     <Modal title="New token" onClose={onClose}>
-      {text === undefined ? (
-        <TokenForm onCreated={setText} onCancel={onClose} />
+      {settings === undefined ? (
+        <TokenForm onCreated={setSettings} onCancel={onClose} />
       ) : (
         <>
           <p role="status">Copy the token now. It cannot be shown again.</p>
-          <Command text={text} />
+          <NewTokenSettings {...settings} />
           <footer>
             <button type="button" class="primary" onClick={onClose}>
               Done

@@ -55,7 +55,8 @@ export function StatementForm({
     setRunning(true)
     try {
       await check?.()
-      await execute({ text: change.statement, target: { database }, isConfirmed: true })
+      if (change.send) await change.send()
+      else await execute({ text: change.statement, target: { database }, isConfirmed: true })
       await verify?.()
       onDone()
     } catch (error) {

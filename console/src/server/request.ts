@@ -20,11 +20,15 @@ export interface Call {
   parameters?: Record<string, string | undefined>
   body?: BodyInit
   accept?: string
+  headers?: Record<string, string>
   signal?: AbortSignal
 }
 
 /** The node's root, with the prefix that a proxy may have put in front of it. */
 export const nodeUrl = () => new URL('..', location.href.replace(/[?#].*/, '')).href
+
+/** The node's root as clients want it, without a final slash. */
+export const clientUrl = (): string => nodeUrl().replace(/\/$/, '')
 
 function authorization({ user, password }: Credentials): string {
   const bytes = new TextEncoder().encode(`${user}:${password}`)
@@ -36,7 +40,8 @@ async function send(path: string, call: Call, as: Credentials | undefined): Prom
   for (const [name, value] of Object.entries(call.parameters ?? {})) {
     if (value !== undefined) url.searchParams.set(name, value)
   }
-  const headers = new Headers(call.accept ? { Accept: call.accept } : {})
+  const headers = new Headers(call.headers)
+  if (call.accept) headers.set('Accept', call.accept)
   // No page of another origin can send this header, so the node knows its console behind any proxy.
   headers.set('X-Hyperbytedb-Console', '1')
   if (as) headers.set('Authorization', authorization(as))

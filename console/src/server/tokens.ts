@@ -22,12 +22,6 @@ export async function loadTokens(signal?: AbortSignal): Promise<Token[]> {
   return (await json<{ authorizations: Token[] }>(PATH, { signal })).authorizations
 }
 
-/** The name of every retention policy as a bucket. The limit 0 asks for all. */
-export async function loadBucketNames(signal?: AbortSignal): Promise<string[]> {
-  const list = await json<{ buckets: { name: string }[] }>('api/v2/buckets', { parameters: { limit: '0' }, signal })
-  return list.buckets.map(({ name }) => name)
-}
-
 /** Returns the token's text, which the node does not keep. */
 export async function createToken(token: NewToken): Promise<string> {
   return (await json<{ token: string }>(PATH, { method: 'POST', body: JSON.stringify(token) })).token

@@ -1,10 +1,84 @@
 // The Tokens page.
-import { deepEqual, equal } from 'node:assert/strict'
+import { deepEqual, equal, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
-import { asUser, button, field, isAllowed, submit } from '../admin.mjs'
+import { asUser, button, field, isAllowed, queryRows, quote, submit } from '../admin.mjs'
 import { go } from '../browser.mjs'
 import { DATABASE, HOSTILE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
+
+const BUCKET = `home "1" & ${HOSTILE}`
+
+/** The values that the dialog shows under a name, beside a new token. */
+const settings = (dialog, name) => dialog.locator(`dt:text-is("${name}") + dd code`)
+
+/** Creates a token on the Tokens page, and leaves its dialog open. */
+async function createToken(page, rights) {
+  const dialog = page.getByRole('dialog')
+  await button(page, 'New token…').click()
+  for (const right of rights) await dialog.getByLabel(right, { exact: true }).check()
+  await button(dialog, 'Create token').click()
+  await settings(dialog, 'Token').waitFor()
+}
+
+/** Sends a request as a client of 2.x that has only the settings which the dialog shows. */
+async function sendAsClient(dialog, path, body) {
+  const [url, token, org, bucket] = await Promise.all(
+    ['URL', 'Token', 'Organization', 'Bucket'].map((name) => settings(dialog, name).textContent()),
+  )
+  const headers = { Authorization: `Token ${token}`, 'Content-Type': 'application/vnd.flux' }
+  const response = await fetch(`${url}${path}?${new URLSearchParams({ org, bucket })}`, {
+    method: 'POST',
+    headers,
+    body,
+  })
+  const text = await response.text()
+  ok(response.ok, `${path}: ${response.status} ${text}`)
+  return text
+}
+
+export async function client_of_2x_finds_a_new_bucket_with_the_settings_beside_its_token(browser, node) {
+  if (!node.user) return 'needs authentication'
+  await withConsole(browser, node, async (page) => {
+    const dialog = page.getByRole('dialog')
+    await button(page, 'New bucket…').click()
+    await field(dialog, 'Name').fill(DATABASE)
+    await button(dialog, 'Create bucket').click()
+    await dialog.getByRole('alert').getByText('already exists').waitFor()
+    await field(dialog, 'Name').fill(BUCKET)
+    await field(dialog, 'Retention duration').fill('30d')
+    await dialog.getByText('"everySeconds":2592000').waitFor()
+    await assertAccessible(page, 'bucket-new')
+    await submit(page, 'Create bucket')
+    const [[, duration]] = await queryRows(node, `SHOW RETENTION POLICIES ON ${quote(BUCKET)}`)
+    equal(duration, '720h0m0s')
+
+    await go(page, 'tokens')
+    await createToken(page, [`read ${BUCKET}`, `write ${BUCKET}`])
+    await assertAccessible(page, 'tokens-created')
+    equal(await settings(dialog, 'Organization').textContent(), 'hyperbytedb')
+    deepEqual(await settings(dialog, 'Bucket').allTextContents(), [BUCKET])
+
+    // Home Assistant looks for its bucket in this list.
+    const list = await sendAsClient(dialog, '/api/v2/query', 'buckets() |> keep(columns: ["name"])')
+    ok(list.includes(`,"${BUCKET.replaceAll('"', '""')}"\r\n`), list)
+    await sendAsClient(dialog, '/api/v2/write', 'air temperature=21.5')
+    const [[, temperature]] = await queryRows(node, `SELECT temperature FROM ${quote(BUCKET)}..air`)
+    equal(temperature, 21.5)
+    await submit(page, 'Done')
+
+    await createToken(page, ['read all buckets'])
+    const buckets = await settings(dialog, 'Buckets').allTextContents()
+    for (const name of [BUCKET, `${DATABASE}/autogen`, `${DATABASE}/month`]) ok(buckets.includes(name), name)
+  }).finally(async () => {
+    await node.query(`DROP DATABASE ${quote(BUCKET)}`)
+    await revokeAllTokens(node)
+  })
+}
+
+async function revokeAllTokens({ url, headers }) {
+  const { authorizations } = await (await fetch(`${url}/api/v2/authorizations`, { headers })).json()
+  for (const { links } of authorizations) await fetch(url + links.self, { method: 'DELETE', headers })
+}
 
 export async function tokens_are_created_shown_once_and_revoked(browser, node) {
   if (!node.user) return 'needs authentication'
@@ -17,7 +91,7 @@ export async function tokens_are_created_shown_once_and_revoked(browser, node) {
     await dialog.getByLabel(`read ${DATABASE}/autogen`, { exact: true }).check()
     await assertAccessible(page, 'tokens-new')
     await button(dialog, 'Create token').click()
-    const token = await dialog.locator('code').textContent()
+    const token = await settings(dialog, 'Token').textContent()
     await submit(page, 'Done')
     await page.getByRole('row', { name: HOSTILE }).getByText(`read ${DATABASE}/autogen, read all orgs`).waitFor()
     equal((await page.content()).includes(token), false)

@@ -1,0 +1,31 @@
+/** Buckets and the organization, as clients of InfluxDB 2.x see them. */
+import { json, request } from './request'
+
+const PATH = 'api/v2/buckets'
+
+/** Without this header, a request with a password gets the buckets of 1.x, whose names are all `database/policy`. */
+const V2_BUCKETS = { 'X-Hyperbytedb-V2-Buckets': '1' }
+
+export interface BucketDefinition {
+  name: string
+  /** 0 seconds mean forever. */
+  retentionRules: [{ everySeconds: number }]
+}
+
+/** The name of every retention policy as a bucket. The limit 0 asks for all. */
+export async function loadBucketNames(signal?: AbortSignal): Promise<string[]> {
+  const call = { parameters: { limit: '0' }, headers: V2_BUCKETS, signal }
+  const { buckets } = await json<{ buckets: { name: string }[] }>(PATH, call)
+  return buckets.map(({ name }) => name)
+}
+
+export const createBucket = (bucket: BucketDefinition): Promise<Response> =>
+  request(PATH, { method: 'POST', headers: V2_BUCKETS, body: JSON.stringify(bucket) })
+
+export const describeCreation = (bucket: BucketDefinition): string => `POST /${PATH}\n${JSON.stringify(bucket)}`
+
+/** A node has exactly one organization. */
+export async function loadOrganizationName(): Promise<string> {
+  const { orgs } = await json<{ orgs: [{ name: string }] }>('api/v2/orgs')
+  return orgs[0].name
+}
