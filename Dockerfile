@@ -37,6 +37,10 @@ COPY dist/s3/ /src/dist/s3/
 
 FROM s3-${BINARIES} AS s3-binaries
 
+# The programs' messages cite its pages.
+FROM ${BASE_IMAGE} AS manual
+RUN --mount=type=bind,target=/src /src/scripts/manual /manual
+
 FROM ${BASE_IMAGE} AS runtime
 # A base that has certificates needs no network here.
 RUN test -e /etc/ssl/certs/ca-certificates.crt \
@@ -129,6 +133,7 @@ RUN (command -v curl && command -v wget) \
 # In a layer of its own: an upgrade moves the programs, not half a gigabyte.
 COPY --from=binaries /src/dist/libchdb.so /usr/lib/hyperbytedb/
 COPY --from=binaries /src/dist/hyperbytedb /src/dist/hyperbytedb-engine /usr/lib/hyperbytedb/
+COPY --from=manual /manual /usr/share/doc/hyperbytedb
 COPY scripts/docker-entrypoint /entrypoint.sh
 COPY scripts/init-influxdb /init-influxdb.sh
 # InfluxDB 1.8 runs as root, so its users expect to write to the usual places for backups and logs, and to named volumes

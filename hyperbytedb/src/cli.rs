@@ -33,7 +33,9 @@ use self::aliases::InfluxProgram;
 use self::serve::{serve, serve_from_environment};
 use crate::app::{influxdb_volume, preflight};
 
-const INFLUX_HELP: &str = "`hyperbytedb influx` and `hyperbytedb influxd` accept the command lines of InfluxDB's programs.";
+const MAIN_HELP: &str = "`hyperbytedb influx` and `hyperbytedb influxd` accept the command lines of InfluxDB's programs.\n\n\
+    The manual begins with docs/README.md. The packages and the full image have it in /usr/share/doc/hyperbytedb, and the \
+    tarball and the repository in their top directory.";
 
 const SERVE_HELP: &str = "The port and the directories are settings, not flags. Put them in the file of --config, or set \
     HYPERBYTEDB__SERVER__PORT (default: 8086) and HYPERBYTEDB__STORAGE__DATA_DIR, HYPERBYTEDB__STORAGE__WAL_DIR and \
@@ -41,7 +43,7 @@ const SERVE_HELP: &str = "The port and the directories are settings, not flags. 
 
 /// A time-series database that replaces InfluxDB 1.x and 2.x, and answers InfluxQL, Flux and SQL.
 #[derive(Debug, Parser)]
-#[command(name = "hyperbytedb", version, after_help = INFLUX_HELP)]
+#[command(name = "hyperbytedb", version, after_help = MAIN_HELP)]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,

@@ -284,6 +284,13 @@ fn check_backup_and_restore(shell: sql::Shell) {
     assert!(points.contains("12345.5"), "{points}");
 }
 
+/// A page that messages cite can be read without a running node, with the command of `docs/install.md`.
+fn check_manual(containers: &DockerRunner) {
+    let page = containers
+        .shell("docker run --rm hyperbytedb cat /usr/share/doc/hyperbytedb/docs/damage.md");
+    assert!(page.contains("# A data file is corrupt\n"), "{page}");
+}
+
 /// The slim image has another base than the full one, so the Dockerfile states their settings twice. Only the entry
 /// point differs, since that of the full image needs a shell.
 fn check_slim_settings(containers: &DockerRunner) {
@@ -336,6 +343,7 @@ fn services_running_as_containers_survive_restarts_as_root() {
     eprintln!("slim image: {slim_mb} MB");
     assert!(slim_mb < MAX_SLIM_IMAGE_MB);
     check_slim_settings(&containers);
+    check_manual(&containers);
     check_single_node(&containers, "hyperbytedb", |shell| {
         let in_container = |commands: &str| {
             let quoted = commands.replace('\'', r"'\''");

@@ -231,6 +231,71 @@ fn packaged_manual_has_every_page_and_no_broken_link() {
     assert_links_resolve(package.path());
 }
 
+/// The pages of `docs/` that a text cites, each with its section, or with an empty one.
+fn citations(text: &str) -> impl Iterator<Item = (&str, &str)> {
+    let is_outside_link = |c: char| !c.is_ascii_alphanumeric() && !"-_/.#".contains(c);
+    text.split("docs/")
+        .skip(1)
+        .filter_map(move |rest| rest.split(is_outside_link).next())
+        .map(|link| link.trim_end_matches('.'))
+        .map(|link| link.split_once('#').unwrap_or((link, "")))
+        .filter(|(page, _)| Path::new(page).extension() == Some("md".as_ref()))
+}
+
+/// `messages.rs` checks the citations of the database and the replicator.
+#[test]
+fn pages_and_sections_cited_by_deployments_and_scripts_exist() {
+    let repository = process_tests::tests_path("..");
+    let mut files = vec![
+        repository.join(".env.example"),
+        repository.join("docker-compose.yml"),
+        repository.join("Makefile"),
+    ];
+    for directory in ["console/src", "deploy", "engine/src", "scripts"] {
+        collect_files(&repository.join(directory), &[""], &mut files);
+    }
+    // Python's cache may be from an earlier commit.
+    files.retain(|file| file.extension() != Some("pyc".as_ref()));
+
+    let mut broken = Vec::new();
+    let mut section_count = 0;
+    for file in files {
+        let bytes = fs::read(&file).expect("a file of the repository");
+        for (page, section) in citations(&String::from_utf8_lossy(&bytes)) {
+            section_count += usize::from(!section.is_empty());
+            let resolves = fs::read_to_string(repository.join("docs").join(page))
+                .is_ok_and(|text| section.is_empty() || anchors(&text).contains(section));
+            if !resolves {
+                broken.push(format!("{}: docs/{page}#{section}", file.display()));
+            }
+        }
+    }
+
+    assert!(
+        section_count > 20,
+        "only {section_count} sections are cited"
+    );
+    assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn help_and_installation_page_name_the_directory_of_the_packaged_manual() {
+    let read = |path: &str| {
+        fs::read_to_string(process_tests::tests_path("..").join(path))
+            .expect("a file of the repository")
+    };
+    let help = tools::run(&mut Sandbox::new().command(&["--help"]));
+
+    for text in [
+        help,
+        read("docs/install.md"),
+        read("scripts/package"),
+        read("Dockerfile"),
+    ] {
+        assert!(text.contains("/usr/share/doc/hyperbytedb"), "{text}");
+    }
+}
+
 #[test]
 fn every_command_is_documented() {
     let help = tools::run(&mut Sandbox::new().command(&["--help"]));
