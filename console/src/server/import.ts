@@ -8,18 +8,27 @@ export type FieldType = 'float' | 'integer' | 'unsigned' | 'boolean' | 'string'
 export interface TableColumn {
   name: string
   role: Role
+  /** Null unless the column is a field with one known type. */
   type: FieldType | null
 }
 
-/** The columns and first rows of a CSV file. docs/http.md describes the members. */
+/**
+ * The columns and first rows of a CSV file. If the options do not suit the file, the node sends it beside the error,
+ * with types that it has inferred from the first rows only.
+ */
 export interface Table {
   columns: TableColumn[]
+  /** The first 10 rows. Cells are cut off after 200 bytes. */
   rows: string[][]
   delimiter: string
   has_header: boolean
+  /** Whether a table with other columns follows within the first 1,000 rows. Only the first table is described. */
   has_other_tables: boolean
+  /** That of the first row. */
   measurement: string
+  /** The zone of times that do not specify one. */
   timezone: string
+  /** Guesses from the first 1,000 rows, for options that the request does not set. An import never applies them. */
   suggested: { time?: string[]; tags?: string[]; columns?: string[]; skip_rows?: number }
 }
 

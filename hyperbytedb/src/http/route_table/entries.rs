@@ -28,11 +28,14 @@ pub const ROUTES: &[Route] = &[
         | `read_only=true` | Rejects statements that make changes; see below. |\n\n\
         The `Accept` header selects JSON (the default), CSV (`application/csv`) or MessagePack \
         (`application/x-msgpack`). If an individual statement fails, the status is still 200, and the body contains \
-        the statement's error. CSV has no place for errors. If a statement without `INTO` fails through its own fault \
-        before any rows, the CSV response is empty. Any other failure gives the status 400 or 503. If rows were \
-        already sent, the error is appended instead, and the connection breaks. If a request makes changes, the \
-        `X-Hyperbytedb-Code` header classifies its first error, unless rows were already sent: `already_exists`, \
-        `policy_conflict` (another default policy) or `other`.\n\n\
+        the statement's error. If a request makes changes, the `X-Hyperbytedb-Code` header classifies its first \
+        error, unless rows were already sent: `already_exists`, `policy_conflict` (another default policy) or `other`.\n\n\
+        CSV has no place for a statement's error, so use JSON to find out why a CSV response is empty. A failed \
+        statement has one of three results:\n\n\
+        - If the statement itself is wrong, has no `INTO`, and fails before any rows, the response is empty and has \
+        the status 200.\n\
+        - Any other failure before rows were sent gives the status 400 or 503.\n\
+        - If rows were already sent, the node appends the error and breaks the connection.\n\n\
         If `query.max_row_limit` is set, a response that is not chunked ends after that many rows, counted over all \
         statements. The remaining statements are not executed. If anything is left out, the last series has \
         `\"partial\":true`; CSV has no such mark. The console and the subcommands are exempt, as is any request with \
@@ -63,10 +66,12 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         of rejected lines. `X-Hyperbytedb-Code` classifies the error: `malformed`, `expired`, `partial_write` (another \
         reason for rejecting points) or `other`.\n\n\
         A request with a token gets [the statuses of InfluxDB 2.x](tokens.md#what-a-token-changes) instead.\n\n\
-        To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. With this \
-        header, the node rejects a point only if it has expired, and sends no points to subscriptions.\n\n\
+        To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. The node \
+        then accepts points despite type conflicts and its limits on series, measurements, strings and future or past \
+        times, and sends them to no subscription. It still rejects expired points and lines that it cannot parse.\n\n\
         `hyperbytedb import` sends the lines of [an export](import.md#exports) with the `Content-Type` \
-        `application/vnd.hyperbytedb.export`.\n\n\
+        `application/vnd.hyperbytedb.export`, which allows unsigned integers even without `write.unsigned_integers`. \
+        `X-Hyperbytedb-Import` alone does not allow them in line protocol.\n\n\
         Replicators send `X-Hyperbytedb-Replicated: true`, so that the write is not replicated again. A caller \
         that does not [count as a node](clustering.md#who-counts-as-a-node) gets 403.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/write?db=home&precision=s" --data-binary 'weather,city=Oslo temperature=3.5 1766361600'"#,
@@ -325,11 +330,12 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         `line_number`, `error_message` and the first 20 bytes as `original_line`. `error` is `partial write of line \
         protocol occurred` if the other lines were written. It is `line protocol parsing error` if \
         `accept_partial=false` prevented that; `data` is then the first error alone.\n\n\
-        `accept_partial=false` covers only what is wrong with a line itself. A point that conflicts with the type of \
-        a field, is outside the retention policy or exceeds a limit is rejected alone, and the others are written. \
-        The response is then a partial write, and the entries for these points have `line_number` 0 and end in \
-        `dropped=N`. Expired points have their own entry, as do invalid lines beyond the first 1,000. Type conflicts, \
-        series limits and write limits share one, with the reason for the first of them.",
+        `accept_partial=false` prevents a write only if a line is invalid by itself. If a valid line has a field of \
+        the wrong type, has expired or exceeds a limit, the node rejects only that line, and writes the others.\n\n\
+        `data` does not list such lines one by one. It has one entry for all expired points, and one for all points \
+        with a type conflict or over a limit, which gives the reason for the first of them. A third entry stands for \
+        the invalid lines beyond the first 1,000. These entries have the `line_number` 0, and their message ends in \
+        `dropped=N`, the number of points.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v3/write_lp?db=home" --data-binary 'weather,city=Bern temperature=1.5 1766361600'"#,
         ..Route::new("/api/v3/write_lp", "POST, OPTIONS", RouteAction::WriteV3)
     },
@@ -398,8 +404,9 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Lists the continuous queries. Each entry shows the query's last run, and the error if that run \
-        failed. `last_run` is the time at which the run was due. It can be before `created`, and `points_written` \
-        then shows whether the query has written anything, as one with `RESAMPLE … FOR` does at once.",
+        failed. `last_run` is the time at which the run was due. For a new query, that time can be before `created`, \
+        and does not prove that the query has run. `points_written` shows whether it has written anything. A query \
+        with `RESAMPLE … FOR` writes right after its creation.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/continuous_queries""#,
         duty: Some(Duty::ReadSchema),
         ..Route::for_admins(
@@ -458,17 +465,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `format=parquet` | Returns one `measurement` of one `rp` as a Parquet file, or the text `no points`. With \
         `partitioned=true`, it has only flushed points, and the column names of \
         [a Parquet export](parquet.md#column-names). |\n\
-        | `format=days` | Lists the days that contain points. Also lists each measurement's columns. |\n\
-        | `format=expiry` | Returns a cutoff time in nanoseconds for each retention policy. Points older than the \
-        cutoff may have expired. |\n\
-        | `format=history` | Takes the [`mark`](format.md#marks) that is stored in an export, and says whether the \
-        node knows it. Also returns the mark to store next. |\n\
-        | `format=wait` | Waits for earlier writes to other members. After a timeout, `undelivered_from` names \
-        them. |\n\
-        | `format=iceberg_tables` | Lists the tables, columns and days for `export --iceberg`. `db` is \
-        optional. |\n\
-        | `format=iceberg_rows` | Returns the rows of the day that begins at `day` (days since 1970) as an \
-        Arrow stream, for `export --iceberg`. |\n\n\
+        | other values of `format` | Used by `hyperbytedb export` for Parquet and Iceberg exports. |\n\n\
         A line protocol export fails if `rp` or `measurement` does not exist, or if `start` is after `end`. If an \
         export fails midway or is killed, its last line begins with `# BROKEN OFF`, and the connection breaks. The \
         header `X-Hyperbytedb-Db-Id` identifies the node, and so does `X-Hyperbytedb-Node-Id` in a cluster.",
@@ -594,24 +591,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         timestamp all get the time of the request. Omitted in a dry run. |\n\
         | `first_measurement` | The `name` of the first point's measurement, its first `numeric_field`, and its \
         time range in the file as `start_ms` and `end_ms` (exclusive). Omitted in a dry run. |\n\
-        | `table` | In a dry run of a CSV file, the preview that the console shows. If the options do not suit the \
-        file, the status is 400, with `table` beside `error` if the columns can be read. |\n\n\
-        | Member of `table` | Meaning |\n\
-        |---|---|\n\
-        | `columns` | the `name`, `role` and `type` of each column under the given options. `type` is null unless \
-        the column is a field with one known type. If the status is 400, types are inferred from the first rows \
-        only |\n\
-        | `rows` | the first 10 rows as text. Cells are cut off after 200 bytes |\n\
-        | `delimiter`, `has_header` | how the file is split into columns |\n\
-        | `measurement` | the measurement of the first row |\n\
-        | `timezone` | the time zone of times that do not specify one |\n\
-        | `has_other_tables` | true if a table with other columns follows within the first 1,000 rows. Only the \
-        first table is described |\n\
-        | `suggested` | values for the options `time`, `tags`, `columns` and `skip_rows`, where the request does \
-        not set them |\n\n\
-        The roles are `time`, `tag`, `field`, `measurement` and `ignored`. CSV from InfluxDB can also have \
-        `tag_set` (all tags in one cell), `field_name` and `field_value`.\n\n\
-        Suggestions are guesses from the first 1,000 rows. An import never applies them by itself.",
+        | `table` | In a dry run of a CSV file, the preview that the console shows. |",
         example: r#"printf 'time,city,temperature\n2025-12-22 00:00,Oslo,3.5\n' | curl --fail --data-binary @- \
   "$HYPERBYTEDB_URL/api/v1/import?db=home&measurement=weather&tags=city""#,
         ..Route::new("/api/v1/import", "POST", RouteAction::Import)
@@ -677,13 +657,16 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Compares this node's data with its peers' data. `database` limits the comparison to one database. \
-        `flush=true` compares all writes up to now, also those that have not been flushed yet. To compare up to the \
-        same moment again, pass the `as_of` of the response. With `will_repeat=true`, nothing is flushed or \
-        compared unless all nodes respond, and overwritten points may differ for a while. `missing` says \
-        [what a node lacks](cluster-damage.md#what-a-node-lacks); a peer that is otherwise equal is then `incomplete`. \
-        `delivery_error` says why new writes would not reach a peer, or not leave it. With `flush=true`, \
-        `raft.problems` is empty if there is a leader, and every node votes and has applied the Raft log up to \
-        `raft.committed_index`, which you can pass again as `committed_index`.",
+        `flush=true` compares all writes up to now, also those that have not been flushed yet. `hyperbytedb cluster` \
+        uses further parameters to repeat a comparison.\n\n\
+        | Member | Meaning |\n\
+        |---|---|\n\
+        | `peers` | The result for each peer, whose `state` is `equal` if it has the same data. |\n\
+        | `missing` | [What a node lacks](cluster-damage.md#what-a-node-lacks). A peer that lacks points, but is \
+        otherwise equal, has the state `incomplete`. |\n\
+        | `delivery_error` | Why new writes would not reach a peer, or not leave it. |\n\
+        | `raft.problems` | Only with `flush=true`. It is empty if there is a leader, and every node votes and has \
+        applied the Raft log. |",
         ..Route::for_admins(
             "/cluster/replicas",
             "GET",

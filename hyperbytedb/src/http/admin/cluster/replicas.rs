@@ -14,7 +14,7 @@ use crate::http::common::request::HttpRequest;
 /// Checks whether the other nodes have the same data. `database` limits the check to one database; `flush=true`
 /// includes points in memory, and compares the writes up to now, or up to the `as_of` of an earlier response. It
 /// also checks Raft, up to the current `committed_index` or that of an earlier response. With `will_repeat=true`,
-/// nothing is compared unless all nodes respond, and flushes back off.
+/// nothing is compared unless all nodes respond, and flushes back off, so overwritten points may differ for a while.
 pub(super) async fn compare(
     cluster: &Cluster,
     request: &HttpRequest,
