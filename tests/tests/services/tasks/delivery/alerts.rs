@@ -62,13 +62,13 @@ fn at_minute(minute: i64) -> Value {
 }
 
 /// The id in the path of a task.
-fn id_of(task: &str) -> &str {
-    task.rsplit('/').next().unwrap()
+fn task_id(path: &str) -> &str {
+    path.rsplit('/').next().unwrap()
 }
 
 /// The counts of a task's newest snapshot: series, firing and undelivered.
 fn counts(client: &Client, task: &str) -> Value {
-    let id = id_of(task);
+    let id = task_id(task);
     let query =
         format!("SELECT last(\"series\"), firing, undelivered FROM alert_run WHERE task = '{id}'");
     let row = client.rows("alerts", &query).pop();

@@ -8,8 +8,8 @@ use super::super::super::ADMIN;
 use super::super::{TIMEOUT, allowing, retry_now};
 use super::clocked::{ClockedSite, scheduled};
 use super::{
-    Api, HOT, Inbox, NO_ANSWER, NO_MESSAGES, TO_WEBHOOK, call, id_of, script, sending,
-    store_webhook,
+    Api, HOT, Inbox, NO_ANSWER, NO_MESSAGES, TO_WEBHOOK, call, script, sending, store_webhook,
+    task_id,
 };
 
 const IN_TROUBLE: &str = "Too hot: the alert is in trouble";
@@ -41,7 +41,7 @@ fn alert_says_once_that_it_fails_even_across_a_restart_and_once_that_it_works_ag
     let text = format!("{IN_TROUBLE}\n{reason}");
     assert_eq!(
         serde_json::from_str::<Value>(&site.inbox.bodies()[0]).unwrap(),
-        json!({"id": id_of(&task), "alert": "Too hot", "began": 0, "ended": 0, "firing": 0, "text": text})
+        json!({"id": task_id(&task), "alert": "Too hot", "began": 0, "ended": 0, "firing": 0, "text": text})
     );
 
     let site = site.restart_at(12);

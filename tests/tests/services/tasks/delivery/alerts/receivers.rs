@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::super::{Received, TASKS, store_secret};
-use super::{HOT, Site, at_minute, call, id_of, point, script, sending, text};
+use super::{HOT, Site, at_minute, call, point, script, sending, task_id, text};
 
 const HEADING: &str = "Too hot: 1 began, 0 ended (r._value > 30.0)";
 /// The line for [`ODD_SERIES`].
@@ -106,7 +106,7 @@ fn webhook_gets_the_id_of_the_task_and_the_number_of_all_series_that_fire() {
     let message = format!("{HEADING}\n{LINE}");
     assert_eq!(
         bodies[0],
-        json!({"id": id_of(&task), "alert": "Too hot", "began": 1, "ended": 0, "firing": 1, "text": message})
+        json!({"id": task_id(&task), "alert": "Too hot", "began": 1, "ended": 0, "firing": 1, "text": message})
     );
     let firing: Vec<&Value> = bodies.iter().map(|body| &body["firing"]).collect();
     assert_eq!(json!(firing), json!([1, 2, 1]));

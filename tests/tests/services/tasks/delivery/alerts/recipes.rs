@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::super::store_secret;
 use super::clocked::ClockedSite;
-use super::{Site, id_of, text};
+use super::{Site, task_id, text};
 
 /// The script that a page of the manual writes to this file.
 fn recipe(page: &str, file: &str) -> String {
@@ -97,7 +97,7 @@ fn pagerduty_has_one_incident_for_overlapping_episodes_and_another_for_a_notice(
     ];
     assert_eq!(
         incident_log(&bodies(&site)),
-        expected.map(|step| step.replace("ID", id_of(&task)))
+        expected.map(|step| step.replace("ID", task_id(&task)))
     );
 }
 
@@ -112,7 +112,7 @@ fn test_message_to_pagerduty_opens_an_incident_that_no_alert_shares() {
     site.api().run(&task, &json!({}));
     assert_eq!(
         incident_log(&bodies(&site)),
-        [format!("page {}-notice", id_of(&task))]
+        [format!("page {}-notice", task_id(&task))]
     );
 }
 
@@ -152,6 +152,6 @@ fn heartbeat_reaches_its_watchdog_with_every_scheduled_run() {
     site.pass(15);
     site.wait_for_run(&task, "00:15");
     let message = "A test from HyperbyteDB";
-    let beat = json!({"id": id_of(&task), "alert": "Test", "began": 0, "ended": 0, "firing": 0, "text": message});
+    let beat = json!({"id": task_id(&task), "alert": "Test", "began": 0, "ended": 0, "firing": 0, "text": message});
     assert_eq!(bodies(&site), vec![beat; 3]);
 }
