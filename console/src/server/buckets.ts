@@ -12,11 +12,11 @@ export interface BucketDefinition {
   retentionRules: [{ everySeconds: number }]
 }
 
-/** The name of every retention policy as a bucket. The limit 0 asks for all. */
+/** The name of every retention policy as a bucket, sorted. The limit 0 asks for all. */
 export async function loadBucketNames(signal?: AbortSignal): Promise<string[]> {
   const call = { parameters: { limit: '0' }, headers: V2_BUCKETS, signal }
   const { buckets } = await json<{ buckets: { name: string }[] }>(PATH, call)
-  return buckets.map(({ name }) => name)
+  return buckets.map(({ name }) => name).sort()
 }
 
 export const createBucket = (bucket: BucketDefinition): Promise<Response> =>
