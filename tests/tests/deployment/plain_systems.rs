@@ -278,6 +278,19 @@ fn crate_is_one_unit_on_a_small_machine_unless_cargo_has_other_plans() {
 }
 
 #[test]
+fn unit_tests_of_the_crates_that_the_manual_names_check_debug_assertions() {
+    let system = System::complete();
+
+    for name in ["file_formats", "influxql", "replicator", "storage"] {
+        let compiler = system.run(&format!(
+            "CARGO_CRATE_NAME={name} scripts/lib/rustc-wrapper echo --test"
+        ));
+        let flags = compiler.last_line();
+        assert!(flags.contains("-Cdebug-assertions=on"), "{name}: {flags}");
+    }
+}
+
+#[test]
 fn missing_tool_costs_its_own_tests_and_they_are_counted() {
     let system = System::complete();
     system.remove(&["caddy"]);
