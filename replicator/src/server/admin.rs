@@ -158,7 +158,8 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_peer_gap_end",
         "gauge",
-        "End position of the last WAL gap that this node reported to the peer.",
+        "WAL position of the last write that this node has given up sending to the peer, for example because its hint \
+         expired; 0 if there is none. The peer then has a [gap](cluster-damage.md#what-a-node-lacks).",
     ),
     (
         "hyperbytedb_replicator_peer_clock_offset_seconds",

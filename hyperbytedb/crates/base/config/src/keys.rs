@@ -418,9 +418,9 @@ section! {
         /// Maximum memory of a query in MiB. Queries that exceed it fail.
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub memory_max_mb: usize = 1024,
-        /// Size in MiB of the cache for parsed Parquet footers. The least used entries are evicted first.
-        /// Dictionaries get an eighth of this size in addition, up to 32 MiB.
-        /// The indexes of summaries get a quarter of this size in addition, and checksums an eighth.
+        /// Size in MiB of [the cache for the footers of data files](sizing.md#the-footer-cache). The least used entries are
+        /// evicted first. The key also sizes three further caches, which together take up to half as much memory again: a quarter
+        /// for the indexes of summaries, an eighth for checksums, and an eighth, but at most 32 MiB, for Parquet's dictionaries.
         /// Lower by default on [most machines](sizing.md#memory-limits).
         pub footer_cache_mb: usize = 2048,
         /// Size in MiB of the cache for the values that were read from data files. The cache stores them in a compact

@@ -80,6 +80,12 @@ At the start, the log line that begins with
 If the name of a duration key does not end in a unit such as `_secs`, write the value as an InfluxQL duration: `90s`,
 `30m` or `1d`.
 
+Two further environment variables [trade memory for CPU time](internals/decisions.md#huge-pages-only-under-load).
+`MIMALLOC_ALLOW_THP=0` turns transparent huge pages off. The node then takes less memory after heavy work, but more CPU time.
+
+With less than 2 GiB of memory, the node returns free memory at once, and uses no huge pages. `MIMALLOC_PURGE_DELAY=1000` makes it
+behave as on a larger machine, which saves CPU time.
+
 <!-- Generated from hyperbytedb/crates/base/config/src/keys.rs -->
 ";
 

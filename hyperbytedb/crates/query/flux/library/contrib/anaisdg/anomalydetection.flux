@@ -5,7 +5,7 @@ import "math"
 _withMedian = (tables=<-, column, as) =>
     join.time(left: tables, right: tables |> median(column: column, method: "exact_mean"), as: as)
 
-// Compares the series at each time. `_value` becomes the distance from their median, in median distances, and `level` is `anomaly` from `threshold` on.
+// Finds the series that differ from the others. At each time, it takes each value's distance from the median of all series, and divides it by the median of those distances. The result replaces `_value`. `level` is `anomaly` if the result is at least `threshold`, and otherwise `normal`.
 mad = (table=<-, threshold=3.0) =>
     table
         |> group(columns: ["_time"])

@@ -174,6 +174,9 @@ fn is_by_time(sort_columns: &[Name]) -> bool {
 
 /// The aggregate of storage that leaves enough rows for the condenser, if a pivot by time and field and then `steps`
 /// come between.
+///
+/// `pivot` lists the times of a series' first field, and then the times that only later fields have. If some point lacks
+/// the first field, `last` of another column must therefore read the whole series, unless a sort by time precedes it.
 pub(super) fn behind_pivot(steps: &[&Stream], condenser: &Condenser) -> Option<Aggregate> {
     // Any column may now be a field, so the steps must not look at values.
     let mut keeps_time = true;

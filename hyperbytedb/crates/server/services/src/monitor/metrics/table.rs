@@ -313,8 +313,9 @@ const METRICS: &[Metric] = &[
     counter(engine::COMPACTION_FILES, "Files merged by compactions."),
     gauge(
         engine::COMPACTION_DEBT,
-        "Compaction backlog: the number of data files in excess of one for each day or wider time range. Tiny files do \
-         not count while compaction waits for more of them.",
+        "Data files that wait for compaction. The goal is one file for each measurement and day, or for a longer time \
+         range if there are few points, so a day with five files counts as four. Tiny files do not count while \
+         compaction waits for more of them.",
     ),
     gauge(names::COMPACTIONS_RUNNING, "Compactions in progress."),
     gauge(
