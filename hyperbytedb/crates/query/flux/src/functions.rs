@@ -33,12 +33,13 @@ mod math;
 pub(crate) mod notifications;
 pub(crate) mod pivot;
 mod polyline;
+pub(crate) mod rate;
 pub(crate) mod reducers;
 mod regexp;
 pub(crate) mod rows;
 #[cfg(test)]
 mod scalar_tests;
-mod sequences;
+pub(crate) mod sequences;
 pub(crate) mod sources;
 mod states;
 mod strings;

@@ -11,12 +11,14 @@
 //! # Optimizations
 //!
 //! The other rewrites change no result, and apply only with [`Options::optimize`](crate::Options::optimize). This
-//! module pushes further filters down (`conditions`). The last pass (`shortcuts`) then reduces rows as early as it can.
+//! module pushes further filters down (`conditions`), and makes one operation of the windows of `aggregate.rate`
+//! (`rate`). The last pass (`shortcuts`) then reduces rows as early as it can.
 //!
 //! Streams are immutable, so each pass visits the inputs first and builds a new graph. An operation is merged with its
 //! consumer only if it has no other one. A scan is the exception: each consumer gets its own copy.
 
 mod conditions;
+mod rate;
 mod shortcuts;
 mod window_order;
 
@@ -200,6 +202,7 @@ impl Planner<'_> {
             self.reduce(stream, reduce, input)
         } else if let Some(windowing) = stream.operation() {
             self.aggregate_window(stream, windowing, input)
+                .or_else(|| self.rate(stream, windowing, input))
         } else if let Some(Distinct(column)) = stream.operation() {
             self.index_scan(stream, column, input)
         } else {

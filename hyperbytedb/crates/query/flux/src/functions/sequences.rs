@@ -107,7 +107,7 @@ fn exact_change(values: &Vector, row: usize, previous: usize) -> Option<i128> {
     }
 }
 
-struct Derivative {
+pub(crate) struct Derivative {
     unit: Duration,
     non_negative: bool,
     initial_zero: bool,

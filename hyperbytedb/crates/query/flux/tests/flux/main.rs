@@ -11,6 +11,7 @@ mod memory;
 mod numbers;
 mod output;
 mod random;
+mod rate;
 mod rules;
 mod shortcuts;
 mod storage_calls;
