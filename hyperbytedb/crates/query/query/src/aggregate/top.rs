@@ -1,5 +1,8 @@
 //! Functions that select several rows: `top`, `bottom`, `sample`.
 
+#[cfg(test)]
+mod tests;
+
 use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -44,6 +47,9 @@ pub(super) struct TopReducer<E: Element> {
     selected: Vec<SelectedRow<E::Item>>,
     /// The best row for each combination of values in `by_columns`, if that is set.
     groups: HashMap<Vec<String>, SelectedRow<E::Item>>,
+    /// The value and the time of the worst row that the last cut of `groups` has kept. `n` combinations have a row that
+    /// is at least as good, so a worse row needs no key.
+    cutoff: Option<(E::Item, i64)>,
     /// The bytes of `selected` and `groups`.
     bytes: usize,
     memory: Reservation,
@@ -62,6 +68,7 @@ impl<E: Element> TopReducer<E> {
             by_columns,
             selected: Vec::new(),
             groups: HashMap::new(),
+            cutoff: None,
             bytes: 0,
             memory: budget.reservation(),
         }
@@ -83,6 +90,14 @@ impl<E: Element> TopReducer<E> {
     fn beats(&self, array: &E::Array, row: usize, time: i64, other: &SelectedRow<E::Item>) -> bool {
         let item = E::item(array, row);
         self.rank((&item, time), (&other.item, other.time)).is_lt()
+    }
+
+    /// A row that ranks the same as the cutoff may still win by its key.
+    fn is_below_cutoff(&self, array: &E::Array, row: usize, time: i64) -> bool {
+        self.cutoff.as_ref().is_some_and(|(worst, worst_time)| {
+            let item = E::item(array, row);
+            self.rank((&item, time), (worst, *worst_time)).is_gt()
+        })
     }
 
     fn append(&mut self, row: SelectedRow<E::Item>) -> Result<(), QueryError> {
@@ -116,6 +131,7 @@ impl<E: Element> TopReducer<E> {
         if self.groups.len() / 2 >= self.n.max(MIN_KEPT_GROUPS) {
             let best = self.take_best_groups();
             self.bytes = best.iter().map(|(key, row)| entry_bytes(key, row)).sum();
+            self.cutoff = best.last().map(|(_, row)| (row.item.clone(), row.time));
             self.groups.extend(best);
         }
         Ok(())
@@ -149,6 +165,10 @@ impl<E: Element> Reducer for TopReducer<E> {
                 }
                 continue;
             };
+            if self.is_below_cutoff(array, row, time) {
+                continue;
+            }
+
             let key: Vec<String> = by_columns
                 .iter()
                 .map(|index| {
@@ -170,6 +190,7 @@ impl<E: Element> Reducer for TopReducer<E> {
         for row in groups.chain(std::mem::take(&mut self.selected)) {
             out.push(row.time, &E::value(&row.item), &row.aux);
         }
+        self.cutoff = None;
         self.bytes = 0;
         self.memory.track(0)
     }
