@@ -14,6 +14,7 @@ mod first_last;
 mod group_listing;
 mod groups;
 mod limit;
+mod nearest_rows;
 mod page_filter;
 mod pieces;
 mod ranges;
@@ -38,8 +39,9 @@ use std::sync::Arc;
 
 use storage::Engine;
 
+use self::nearest_rows::NarrowedView;
 use self::units::ScanUnits;
-use super::open::{Snapshot, ViewSource};
+use super::open::{Snapshot, ViewSource, open_view};
 use super::plan::base_plan;
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -107,15 +109,25 @@ impl ScanReader for DirectReader {
     fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<BatchStream, QueryError> {
         context.check()?;
         let span = tracing::debug_span!("scan", rows = tracing::field::Empty).entered();
-        let Some(units) = self.open(scan, context)? else {
+        let Some((view, fully_filtered)) = open_view(&self.views, scan, context)? else {
             return Ok(Box::new(std::iter::empty()));
         };
-        context.scan_budget.check(units.cost(&scan.output))?;
-        span.record("rows", units.rows as i64);
         if let Some(stats) = context.scan_budget.stats() {
-            let plan = base_plan(&units.view);
+            let plan = base_plan(&view);
             stats.record_scan(plan.files, plan.series);
         }
+
+        if fully_filtered
+            && let Some(narrowed) = NarrowedView::find(scan, &view, context)?
+            && let Some(batches) = narrowed.read(scan, self.max_threads, context)?
+        {
+            return Ok(batches);
+        }
+
+        let units =
+            ScanUnits::with_summaries(view, scan, fully_filtered, self.max_threads, context)?;
+        context.scan_budget.check(units.cost(&scan.output))?;
+        span.record("rows", units.rows as i64);
         ranges::read(&self.views, scan, &units, self.max_threads, context)
     }
 

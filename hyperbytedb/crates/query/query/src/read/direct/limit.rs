@@ -32,6 +32,12 @@ pub struct LimitScan {
 }
 
 impl LimitScan {
+    /// `limit` must be at least 1.
+    #[must_use]
+    pub fn new(end: SeriesEnd, limit: u64) -> Self {
+        Self { end, limit }
+    }
+
     /// Plans a limited read; `None` if the scan needs all rows, or if reading only the ends of its series would be no
     /// faster.
     #[must_use]

@@ -1,13 +1,18 @@
 //! Reads scans that are too large to buffer. Each range is read only after the previous one has been returned.
 //!
 //! A range consists of several groups, or of a time slice of the rows of one group. A range that turns out to be too
-//! large when it is opened or read is split further, so estimates need not be accurate.
+//! large when it is opened or read is split further, so estimates need not be accurate. An aggregate
+//! with very many results is split even if it would fit.
+
+mod many_results;
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use arrow_array::RecordBatch;
 use storage::{ReadView, SeriesId, SeriesSet, TimeSpan};
 
+use self::many_results::{count_ranges, estimate_results, is_worth_splitting};
 use super::aggregates::aggregate;
 use super::rows::{ROW_BYTES, read_sorted_rows, share_bytes};
 use super::units::ScanUnits;
@@ -33,9 +38,20 @@ struct ScanRange {
     max_rows: u64,
 }
 
+/// Where the ranges of a scan get their views.
+enum RangeSource {
+    /// Each range reads the table as it is then, so that a long export does not keep old files and runs alive.
+    Current(ViewSource),
+    /// All ranges read the view of the whole scan, as they would if it had not been split.
+    Snapshot {
+        view: Arc<ReadView>,
+        fully_filtered: bool,
+    },
+}
+
 /// Reads a scan range by range.
 struct RangeReader {
-    views: ViewSource,
+    source: RangeSource,
     scan: Scan,
     /// The maximum number of threads.
     threads: usize,
@@ -76,6 +92,16 @@ pub fn read(
         reader.pending.push(whole);
         return Ok(Box::new(reader));
     }
+
+    // There are no more groups than series, and counting those costs nothing.
+    let max_results = estimate_results(scan, units, units.series.len());
+    if count_ranges(max_results) > 1 && can_split(&scan.output) {
+        let (mut reader, whole) = new_reader();
+        if reader.split_by_results(&whole, units) {
+            return Ok(Box::new(reader));
+        }
+    }
+
     match read_at_once(scan, limit, units, context) {
         Err(error @ QueryError::MemoryLimit { .. }) if can_split(&scan.output) => {
             let (mut reader, whole) = new_reader();
@@ -94,7 +120,7 @@ fn read_at_once(
 ) -> Result<BatchStream, QueryError> {
     match &scan.output {
         ScanOutput::Rows { fields, tags, .. } => {
-            read_sorted_rows(scan, fields, tags, limit, units, context)
+            Ok(read_sorted_rows(scan, fields, tags, limit, units, context)?.batches)
         }
         ScanOutput::Aggregates { window, calls } => aggregate(scan, *window, calls, units, context),
     }
@@ -208,8 +234,16 @@ impl RangeReader {
             },
         };
 
+        let source = match scan.output {
+            ScanOutput::Rows { .. } => RangeSource::Current(views.clone()),
+            ScanOutput::Aggregates { .. } => RangeSource::Snapshot {
+                view: all_units.view.clone(),
+                fully_filtered: !all_units.has_filter(),
+            },
+        };
+
         let reader = Self {
-            views: views.clone(),
+            source,
             scan: scan.clone(),
             threads,
             context: context.clone(),
@@ -232,12 +266,8 @@ impl RangeReader {
             time: range.time,
             ..self.scan.clone()
         };
-        let members = self.offsets[range.groups.start]..self.offsets[range.groups.end];
-        let members = (!scan.dimensions.is_empty()).then(|| self.members[members].to_vec());
-        let threads = self.threads;
         let context = &self.context;
-        let opened = ScanUnits::open(&self.views, &scan, members, threads, context);
-        let Some(units) = opened? else {
+        let Some(units) = self.open_units(&scan, range)? else {
             return Ok(());
         };
         // Pages of a file are selected as a whole, so a time slice may have far fewer rows than its units.
@@ -253,6 +283,32 @@ impl RangeReader {
             Err(error) => return Err(error),
         }
         Ok(())
+    }
+
+    /// The series of a range's groups.
+    fn members(&self, range: &ScanRange) -> &[SeriesId] {
+        &self.members[self.offsets[range.groups.start]..self.offsets[range.groups.end]]
+    }
+
+    /// Lists the units of a range; `None` if the measurement no longer exists.
+    fn open_units(&self, scan: &Scan, range: &ScanRange) -> Result<Option<ScanUnits>, QueryError> {
+        let members = (!scan.dimensions.is_empty()).then(|| self.members(range).to_vec());
+        match &self.source {
+            RangeSource::Current(views) => {
+                ScanUnits::open(views, scan, members, self.threads, &self.context)
+            }
+            RangeSource::Snapshot {
+                view,
+                fully_filtered,
+            } => {
+                let mut view = ReadView::clone(view);
+                if let Some(members) = members {
+                    view.select(members.into_iter().collect());
+                }
+                ScanUnits::with_summaries(view, scan, *fully_filtered, self.threads, &self.context)
+                    .map(Some)
+            }
+        }
     }
 
     /// Returns the row limit for each group of a range. The outer `None` means that the range's only group has already
@@ -292,6 +348,19 @@ impl RangeReader {
         } else {
             Err(error)
         }
+    }
+
+    /// Schedules the parts of an aggregate that has many results. Returns false if it is better computed at once.
+    fn split_by_results(&mut self, whole: &ScanRange, units: &ScanUnits) -> bool {
+        let results = estimate_results(&self.scan, units, whole.groups.len() as u64);
+        let count = count_ranges(results);
+        if count <= 1 {
+            return false;
+        }
+
+        let parts = self.parts(whole, units, count);
+        let members: Vec<_> = parts.iter().map(|part| self.members(part)).collect();
+        is_worth_splitting(units, &members, results) && self.split(whole, units, count)
     }
 
     /// Schedules about `count` parts of a range. Returns false if the range cannot be split.

@@ -75,6 +75,13 @@ struct RowBuffer<'a> {
     memory: Reservation,
 }
 
+/// The result of a scan of rows.
+pub struct SortedRows {
+    /// The number of rows in all batches.
+    pub count: usize,
+    pub batches: BatchStream,
+}
+
 /// Buffers the rows and returns them in order.
 ///
 /// # Errors
@@ -87,7 +94,7 @@ pub fn read_sorted_rows(
     limit: Option<u64>,
     units: &ScanUnits,
     context: &QueryContext,
-) -> Result<BatchStream, QueryError> {
+) -> Result<SortedRows, QueryError> {
     let max_bytes = share_bytes(context);
     let groups = SeriesGroups::new(units, &scan.dimensions, context)?;
     let buffer = Mutex::new(RowBuffer {
@@ -122,12 +129,16 @@ pub fn read_sorted_rows(
     let rows: usize = parts.iter().map(|part| part.times.len()).sum();
     let batch_rows = (BATCH_BYTES * rows / memory.bytes().max(1)).clamp(1, BATCH_ROWS);
     let context = context.clone();
-    let batches = (0..order.len()).step_by(batch_rows).map(move |start| {
+    let count = order.len();
+    let batches = (0..count).step_by(batch_rows).map(move |start| {
         context.check()?;
         let end = (start + batch_rows).min(order.len());
         build_batch(&order[start..end], &parts, &ranks, &groups)
     });
-    Ok(Box::new(memory.attach(batches)))
+    Ok(SortedRows {
+        count,
+        batches: Box::new(memory.attach(batches)),
+    })
 }
 
 impl RowBuffer<'_> {

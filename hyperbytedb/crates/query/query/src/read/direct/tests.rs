@@ -2,8 +2,10 @@
 
 mod costs;
 mod live_table;
+mod many_results;
 mod model;
 mod named_fields;
+mod nearest_rows;
 mod questions;
 mod reductions;
 

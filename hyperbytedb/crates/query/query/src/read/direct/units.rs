@@ -104,7 +104,7 @@ impl ScanUnits {
         max_threads: usize,
         context: &QueryContext,
     ) -> Result<Self, QueryError> {
-        let (mut units, views) = Self::without_lists(view, scan, fully_filtered, context)?;
+        let (mut units, views) = Self::without_lists(view, scan, fully_filtered, None, context)?;
         let may_summarize = fully_filtered && units.end.is_none();
 
         let mut row_views = Vec::new();
@@ -133,15 +133,33 @@ impl ScanUnits {
         max_threads: usize,
         context: &QueryContext,
     ) -> Result<Self, QueryError> {
-        let (units, views) = Self::without_lists(view, scan, fully_filtered, context)?;
+        let (units, views) = Self::without_lists(view, scan, fully_filtered, None, context)?;
         units.with_lists(views, scan, max_threads, context)
     }
 
-    /// Chooses how to read. Also returns the views into which the series are divided by their need for a merge.
+    /// As [`ScanUnits::from_view`], for a scan whose filter concerns only tags. It uses `search` even if the series are
+    /// short.
+    ///
+    /// # Errors
+    /// As [`ScanUnits::open`].
+    pub fn for_search(
+        view: ReadView,
+        scan: &Scan,
+        search: LimitScan,
+        max_threads: usize,
+        context: &QueryContext,
+    ) -> Result<Self, QueryError> {
+        let (units, views) = Self::without_lists(view, scan, true, Some(search), context)?;
+        units.with_lists(views, scan, max_threads, context)
+    }
+
+    /// Chooses how to read, unless `search` is given. Also returns the views into which the series are divided by their
+    /// need for a merge.
     fn without_lists(
         mut view: ReadView,
         scan: &Scan,
         fully_filtered: bool,
+        search: Option<LimitScan>,
         context: &QueryContext,
     ) -> Result<(Self, Vec<Arc<ReadView>>), QueryError> {
         let layout = ColumnLayout::new(scan, &view);
@@ -160,7 +178,7 @@ impl ScanUnits {
         let end = required_end(&scan.output).filter(|_| filter.is_none());
         let limit_scan = match end {
             Some(_) => None,
-            None => LimitScan::for_scan(scan, &view, series.len()),
+            None => search.or_else(|| LimitScan::for_scan(scan, &view, series.len())),
         };
         let rows = match (end, limit_scan) {
             (Some(_), _) => first_last::read_cost(series.len()),

@@ -189,8 +189,17 @@ impl Question {
         }
     }
 
-    /// Asks twice, since the second answer uses what the first has put into the caches.
+    /// Checks the scan of InfluxQL, and the reads that SQL and Flux would make of the same points.
     pub fn check(&self, table: &LiveTable, about: &str) {
+        self.check_rows(table, about);
+        if matches!(self.filter, Filter::None) {
+            self.check_partial_aggregates(table, about);
+        }
+        self.check_series(table, about);
+    }
+
+    /// Asks twice, since the second answer uses what the first has put into the caches.
+    pub fn check_rows(&self, table: &LiveTable, about: &str) {
         let expected = self.expected(table);
         for attempt in ["first", "second"] {
             let mut actual = Vec::new();
@@ -217,10 +226,6 @@ impl Question {
             assert_eq!(difference, None, "{attempt} attempt, {about}");
             assert_eq!(actual.len(), expected.len(), "{attempt} attempt, {about}");
         }
-        if matches!(self.filter, Filter::None) {
-            self.check_partial_aggregates(table, about);
-        }
-        self.check_series(table, about);
     }
 
     /// The last digits of a deviation depend on the order of the additions.
