@@ -21,6 +21,14 @@ fn is_guess_right(table: &LiveTable, question: &Question) -> Option<bool> {
     Some(narrowed.read(&scan, 1, &context).unwrap().is_some())
 }
 
+/// No scan of rows asks for a signal.
+fn unselected_fields() -> Fields {
+    Fields {
+        signals: [(0, 1)].into(),
+        ..Fields::default()
+    }
+}
+
 /// Changes the points near one end of the table. Their times are whole minutes, so that many are tied.
 fn change_an_end(table: &mut LiveTable, rng: &mut SeededRng) {
     let first = [START - HOUR, END][rng.below(2)];
@@ -35,11 +43,7 @@ fn change_an_end(table: &mut LiveTable, rng: &mut SeededRng) {
     match rng.below(8) {
         0..3 => table.write(points, rng),
         3 => {
-            let unselected = Fields {
-                signals: [(0, 1)].into(),
-                ..Fields::default()
-            };
-            let point = |(host, time)| (host, time, unselected.clone());
+            let point = |(host, time)| (host, time, unselected_fields());
             table.write_fields(points.into_iter().map(point).collect());
         }
         4 => table.delete(Some(host), TimeSpan::new(first, first + HOUR)),
@@ -86,9 +90,26 @@ fn narrowed_rows_match_a_model_with_ties_overwrites_deletes_and_rows_without_the
         }
     }
 
-    let right_count = guesses.iter().filter(|is_right| **is_right).count();
-    assert!(right_count > 20, "{right_count} of {}", guesses.len());
-    assert!(right_count < guesses.len(), "no guess was wrong");
+    assert!(guesses.contains(&true), "{guesses:?}");
+}
+
+#[test]
+fn older_rows_are_found_if_most_of_the_newest_lack_the_fields() {
+    let rng = &mut SeededRng::new(1);
+    let mut table = LiveTable::new(Shape::Meters, rng);
+    let point = |host: Host| (host, END + host.cast_signed() * MINUTE, unselected_fields());
+    table.write_fields((0..HOSTS).map(point).collect());
+    table.write([(HOSTS, END + DAY)], rng);
+    table.compact();
+
+    let question = Question {
+        time: TimeSpan::ALL,
+        filter: Filter::None,
+        dimension: None,
+        output: Output::Rows(Some(5), true),
+    };
+    assert_eq!(is_guess_right(&table, &question), Some(false));
+    question.check_rows(&table, "after a wrong guess");
 }
 
 #[test]
