@@ -465,7 +465,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `format=parquet` | Returns one `measurement` of one `rp` as a Parquet file, or the text `no points`. With \
         `partitioned=true`, it has only flushed points, and the column names of \
         [a Parquet export](parquet.md#column-names). |\n\
-        | other values of `format` | Used by `hyperbytedb export` for Parquet and Iceberg exports. |\n\n\
+        | other values of `format` | Used by `hyperbytedb export` for Parquet and Iceberg exports, and by `hyperbytedb correct`. |\n\n\
         A line protocol export fails if `rp` or `measurement` does not exist, or if `start` is after `end`. If an \
         export fails midway or is killed, its last line begins with `# BROKEN OFF`, and the connection breaks. The \
         header `X-Hyperbytedb-Db-Id` identifies the node, and so does `X-Hyperbytedb-Node-Id` in a cluster.",
