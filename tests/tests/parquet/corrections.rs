@@ -5,7 +5,6 @@ use std::time::Duration;
 use process_tests::client::url_encode;
 use process_tests::cluster::wipe;
 use process_tests::mirror::MirrorObjects;
-use process_tests::node::find_files;
 use process_tests::{Client, Node, S3Service, Sandbox, tools, wait};
 use serde_json::json;
 
@@ -26,7 +25,8 @@ fn lines(is_corrected: bool) -> String {
     let mut lines = String::new();
     for step in 0..5_760_i64 {
         for sensor in ["a", "b", "old"] {
-            let reading = 10 + step % 17;
+            // A file that compresses too well gets no summary.
+            let reading = 10 + step * step * i64::from(sensor.as_bytes()[0]) % 10_007 % 17;
             let is_spike = step % 97 == 5 && sensor != "b" || step == 5_759;
             let v = match (is_corrected, is_spike, step % 401) {
                 (true, true, _) => continue,
@@ -113,6 +113,15 @@ fn assert_answers_agree(node: &Node) {
     }
 }
 
+fn wait_for_summaries(node: &Node) {
+    let explain = "EXPLAIN ANALYZE SELECT sum(v) FROM m GROUP BY h";
+    wait::until("summaries are read", Duration::from_secs(60), || {
+        let plan = node.client().query("corrected", explain).to_string();
+        let (_, count) = plan.split_once("summarized_rows: ")?;
+        (!count.starts_with('0')).then_some(())
+    });
+}
+
 fn run(sandbox: &Sandbox, node: &Node, arguments: &[&str]) -> String {
     tools::run(sandbox.command(arguments).args(["--url", node.url()]))
 }
@@ -178,6 +187,7 @@ fn all_readers_and_copies_agree_after_corrections_both_before_and_after_their_pu
     let service = S3Service::s3s();
     let mut sandbox = Sandbox::new()
         .with("compaction", "enabled", "false")
+        .with("storage", "summary_max_percent", "100")
         .with("compaction", "rest_secs", "0")
         .with("compaction", "interval_secs", "1");
     MirrorObjects::configure(&service, &mut sandbox);
@@ -190,10 +200,7 @@ fn all_readers_and_copies_agree_after_corrections_both_before_and_after_their_pu
         node.client().write(database, &lines(is_corrected));
     }
     run(&sandbox, &node, &["compact", "--wait"]);
-    wait::until("each file has a summary", Duration::from_secs(60), || {
-        let summaries = find_files(&sandbox.data_dir().join(".summaries"), ".summary");
-        (summaries.len() == sandbox.data_files(".parquet").len()).then_some(())
-    });
+    wait_for_summaries(&node);
     export(&sandbox, &node);
 
     for (index, statement) in CORRECTIONS.iter().enumerate() {
@@ -212,6 +219,7 @@ fn all_readers_and_copies_agree_after_corrections_both_before_and_after_their_pu
 
     run(&sandbox, &node, &["compact", "--wait"]);
     assert!(get(node.client(), "/metrics").contains("\nhyperbytedb_tombstones 0\n"));
+    wait_for_summaries(&node);
     assert_answers_agree(&node);
     assert_copies_agree(&sandbox, node, &mirror, 1);
 }
