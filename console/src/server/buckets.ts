@@ -12,11 +12,19 @@ export interface BucketDefinition {
   retentionRules: [{ everySeconds: number }]
 }
 
-/** The name of every retention policy as a bucket, sorted. The limit 0 asks for all. */
+interface BucketPage {
+  buckets: { id: string; name: string }[]
+  links: { next?: string }
+}
+
+/** The name of every retention policy as a bucket, sorted. The node lists at most 100 at a time, whatever the limit. */
 export async function loadBucketNames(signal?: AbortSignal): Promise<string[]> {
-  const call = { parameters: { limit: '0' }, headers: V2_BUCKETS, signal }
-  const { buckets } = await json<{ buckets: { name: string }[] }>(PATH, call)
-  return buckets.map(({ name }) => name).sort()
+  const all: BucketPage['buckets'] = []
+  for (;;) {
+    const page = await json<BucketPage>(PATH, { parameters: { after: all.at(-1)?.id }, headers: V2_BUCKETS, signal })
+    all.push(...page.buckets)
+    if (!page.links.next) return all.map(({ name }) => name).sort()
+  }
 }
 
 export const createBucket = (bucket: BucketDefinition): Promise<Response> =>

@@ -66,9 +66,15 @@ export async function client_of_2x_finds_a_new_bucket_with_the_settings_beside_i
     equal(temperature, 21.5)
     await submit(page, 'Done')
 
+    // The node lists at most 100 buckets at a time.
+    const policies = Array.from({ length: 101 }, (_, index) => `p${index}`)
+    const create = (policy) => `CREATE RETENTION POLICY ${policy} ON ${quote(BUCKET)} DURATION 1d REPLICATION 1`
+    await node.query(policies.map(create).join(';'))
+
     await createToken(page, ['read all buckets'])
     const buckets = await settings(dialog, 'Buckets').allTextContents()
     for (const name of [BUCKET, `${DATABASE}/autogen`, `${DATABASE}/month`]) ok(buckets.includes(name), name)
+    for (const policy of policies) ok(buckets.includes(`${BUCKET}/${policy}`), policy)
   }).finally(async () => {
     await node.query(`DROP DATABASE ${quote(BUCKET)}`)
     await revokeAllTokens(node)
