@@ -159,7 +159,8 @@ pub const METRICS: &[(&str, &str, &str)] = &[
         "hyperbytedb_replicator_peer_gap_end",
         "gauge",
         "WAL position of the last write that this node has given up sending to the peer, for example because its hint \
-         expired; 0 if there is none. The peer then has a [gap](cluster-damage.md#what-a-node-lacks).",
+         expired; 0 if there is none. It changes only when the peer has been told of that gap, and keeps its value \
+         after the gap is repaired.",
     ),
     (
         "hyperbytedb_replicator_peer_clock_offset_seconds",

@@ -314,8 +314,8 @@ const METRICS: &[Metric] = &[
     gauge(
         engine::COMPACTION_DEBT,
         "Data files that wait for compaction. The goal is one file for each measurement and day, or for a longer time \
-         range if there are few points, so a day with five files counts as four. Tiny files do not count while \
-         compaction waits for more of them.",
+         range if there are few points, so a day with five files counts as four. A day with many points may keep \
+         several files. Tiny files do not count while compaction waits for more of them.",
     ),
     gauge(names::COMPACTIONS_RUNNING, "Compactions in progress."),
     gauge(
