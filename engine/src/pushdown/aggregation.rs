@@ -154,6 +154,16 @@ impl Aggregation {
         for key in step["Keys"].as_array()? {
             cells.make_uniform(columns.get(key.as_str()?)?)?;
         }
+
+        // The node marks the cells that have a field with its minimum, which only numbers have.
+        let is_number = |&field: &u32| {
+            let column_type = table.columns[field as usize].column_type();
+            !matches!(column_type, ColumnType::String | ColumnType::Boolean)
+        };
+        if !cells.required_fields.iter().all(is_number) {
+            return None;
+        }
+
         let call = |aggregate: &Json| {
             let argument = match list(aggregate, "Arguments") {
                 [] => None,

@@ -8,11 +8,11 @@
 //! which the rows leave the join, so no step above it may compute anything from that order.
 
 use serde_json::Value as Json;
-use sql_protocol::EstimateRows;
+use sql_protocol::{ColumnType, EstimateRows, Table};
 
-use super::ScanPlan;
 use super::rows::RowSet;
 use super::step::{aggregate_name, column_names, is_stream, keeps_rows, kind, list, text};
+use super::{ScanPlan, TableScan};
 
 /// The right side must have this many times the rows of the left one.
 const RATIO_MIN: u64 = 4;
@@ -46,6 +46,22 @@ const UNORDERED_COMBINATORS: [&str; 3] = ["If", "OrNull", "Distinct"];
 pub(super) struct ScannedRows {
     pub table_id: u32,
     pub rows: RowSet,
+    column_count: u64,
+    /// Whether it reads a string field, whose values may have any length.
+    reads_text: bool,
+}
+
+impl ScannedRows {
+    pub fn new(table: &Table, scan: &TableScan) -> Self {
+        let is_text =
+            |&index: &u32| table.columns[index as usize].column_type() == ColumnType::String;
+        Self {
+            table_id: table.id,
+            rows: scan.rows.clone(),
+            column_count: scan.columns.len() as u64,
+            reads_text: scan.columns.iter().any(is_text),
+        }
+    }
 }
 
 /// The scans beneath a join whose sides may be swapped.
@@ -84,8 +100,12 @@ impl JoinSides {
 
         // A few series may have nearly all rows, so the left side counts as if it had no conditions on tags.
         let left = count(self.left.table_id, self.left.rows.without_tags())?;
-        // A condition that only chDB applies may leave any part of the right side.
-        let is_safe = !self.right.rows.is_widened || left <= FEW_ROWS;
+        // For the same reason, a condition on tags may leave any part of the right side. So may one that only chDB applies.
+        let is_right_known = !self.right.rows.is_widened && !self.right.rows.depends_on_tags();
+        let is_left_narrow = !self.left.reads_text
+            && left * self.left.column_count <= right * self.right.column_count;
+
+        let is_safe = left <= FEW_ROWS || (is_right_known && is_left_narrow);
         Some(is_safe && left <= right / RATIO_MIN)
     }
 }

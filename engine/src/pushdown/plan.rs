@@ -298,10 +298,7 @@ impl<'p> Walker<'p> {
         let aggregation =
             table.and_then(|table| Aggregation::from_step(step, table, &flow.scan.rows));
         flow.scan.aggregations.push(aggregation);
-        self.last_scan = Some(ScannedRows {
-            table_id: flow.table_id,
-            rows: flow.scan.rows.clone(),
-        });
+        self.last_scan = table.map(|table| ScannedRows::new(table, &flow.scan));
 
         let ranking = self.ranking(&flow, step);
         // The node can count the top rows that have a field, but not the newest such rows.

@@ -225,6 +225,12 @@ impl RowSet {
         Self::from_ranges(ranges).widened_if(true)
     }
 
+    pub fn depends_on_tags(&self) -> bool {
+        self.ranges
+            .iter()
+            .any(|range| !range.tags.is_empty() || !range.tests.is_empty())
+    }
+
     /// The rows of all series at the times of this set.
     pub fn without_tags(&self) -> Self {
         let ranges = self.ranges.iter().map(|range| RowRange {

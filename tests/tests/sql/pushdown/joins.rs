@@ -198,6 +198,36 @@ fn join_is_swapped_only_if_its_right_side_is_larger_and_nothing_sees_the_order()
 }
 
 #[test]
+fn left_side_of_many_rows_is_kept_in_memory_only_if_it_is_surely_the_smaller_one() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    let lines = |series: &str, fields: &str, count: u32| -> String {
+        (0..count)
+            .map(|time| format!("{series} {fields} {time}\n"))
+            .collect()
+    };
+    let numbers: Vec<String> = (0..40).map(|index| format!("f{index}")).collect();
+    let log_fields = format!("text=\"x\",{}=1", numbers.join("=1,"));
+    sql.write(&lines("log", &log_fields, 5_500));
+    sql.write(&lines("http,status=200", "v=1", 50_000));
+    sql.write(&lines("http,status=500", "v=1", 10));
+    sql.write(&lines("http,status=503", "v=1", 10));
+
+    let all_numbers = format!("sum({} + v)", numbers.join(" + "));
+    for (result, condition, expected) in [
+        ("sum(f0 + v)", "1", true),
+        ("countIf(text = 'x' OR v > 1)", "1", false),
+        (&all_numbers, "1", false),
+        ("sum(f0 + v)", "status != '200'", false),
+    ] {
+        let statement = format!(
+            "SELECT {result} FROM log AS a JOIN http AS b ON a.time = b.time WHERE {condition}"
+        );
+        assert_eq!(is_swapped(&sql, &statement), expected, "{statement}");
+    }
+}
+
+#[test]
 fn asof_join_reads_only_the_right_series_that_can_match_but_at_all_times() {
     let sandbox = Sandbox::new();
     let (_node, sql) = start_with_database(&sandbox);

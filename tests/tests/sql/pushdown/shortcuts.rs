@@ -360,11 +360,14 @@ fn condition_that_a_field_is_not_null_gets_aggregates_only_if_all_are_of_that_fi
     let sandbox = Sandbox::new();
     let (node, sql) = start_with_database(&sandbox);
     sql.write(&format!(
-        "m,host=a v=1,w=5 1\nm,host=a w=7 2\nm,host=a v=3 3\nm,host=b w=1 2\nm,host=a w=1 {DAY}\nm,host=c v=0,s=\"x\" {DAY}"
+        "m,host=a v=1,w=5 1\nm,host=a w=7 2\nm,host=a v=3 3\nm,host=b w=1 2\nm,host=a w=1 {DAY}\nm,host=c v=0,s=\"x\" {DAY}\nother v=1 1"
     ));
     for _storage in ["memory", "files"] {
         let means = "SELECT host, avg(v), count(v) FROM m WHERE v IS NOT NULL GROUP BY host, toDate(time) ORDER BY host";
         assert_eq!(sql.rows(means), json!([["a", 2, 2], ["c", 0, 1]]));
+        let beside_a_string =
+            "SELECT count(s) FROM m WHERE s IS NOT NULL UNION ALL SELECT count(v) FROM other";
+        assert!(pushdown(&sql.send(beside_a_string)));
 
         for (aggregates, condition, is_pushed) in [
             ("avg(v), min(v), max(v), sum(v)", "v IS NOT NULL", true),
