@@ -126,6 +126,37 @@ fn preview_describes_twenty_series_counts_all_and_changes_nothing() {
 }
 
 #[test]
+fn preview_of_a_wide_point_begins_with_the_field_that_the_statement_reads() {
+    let home = Home::new("m a=1,b=1,c=1,d=1,e=1,value=85 1");
+    let preview = tools::run(&mut home.correct("DELETE FROM m WHERE value > 50", &[]));
+    assert!(
+        preview.contains("it loses value=85.0, loses a"),
+        "{preview}"
+    );
+}
+
+#[test]
+fn skipped_point_is_named_so_that_the_others_are_not_multiplied_again() {
+    let home = Home::new("m v=1 1\nm v=2 2");
+    let client = home.node.client().clone();
+    let proxy = home.proxy(move |_, _| {
+        client.write("d", "m v=3 2");
+        None
+    });
+
+    let mut scale = home.correct_at(&proxy.url(), "UPDATE m SET v = v * 10", &["--apply", "all"]);
+    let output = String::from_utf8(scale.output().unwrap().stdout).unwrap();
+    let (_, rest) = output.split_once("Skipped m at ").unwrap();
+    let (time, _) = rest.split_once(' ').unwrap();
+    home.apply(
+        &format!("UPDATE m SET v = v * 10 WHERE time = '{time}'"),
+        "rest",
+    );
+
+    home.assert_values("m v=10 1\nm v=30 2");
+}
+
+#[test]
 fn advised_undo_restores_the_points_from_any_directory_and_the_format_is_mentioned_only_once() {
     let lines = "m v=85,w=1i 1\nm v=20,w=2i 2";
     let home = Home::new(lines);

@@ -180,6 +180,28 @@ fn file_that_is_no_regular_one_foreign_or_of_another_database_is_refused_and_unc
 }
 
 #[test]
+fn undo_accepts_a_restored_database_only_if_it_is_named() {
+    let lines = "m v=85 1\nm v=20 2";
+    let home = Home::new(lines);
+    let run = |arguments: &[&str]| {
+        tools::run(
+            home.sandbox
+                .command(arguments)
+                .args(["--url", home.node.url()]),
+        )
+    };
+    home.apply("DELETE FROM m WHERE v = 85", "undo");
+    run(&["backup", "--to", "backup"]);
+    home.node.client().run("DROP DATABASE d");
+    run(&["restore", "--from", "backup", "--database", "d"]);
+
+    assert_failure(&mut home.undo("undo"), 1, "a restored copy");
+    tools::run(home.undo("undo").args(["--db", "d"]));
+
+    home.assert_values(lines);
+}
+
+#[test]
 fn undo_goes_to_the_node_of_its_file_without_the_credentials_that_are_saved_for_another() {
     let home = Home::new("m v=1 1");
     let heads = Arc::new(Mutex::new(Vec::new()));

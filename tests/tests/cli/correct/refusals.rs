@@ -3,7 +3,7 @@
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::{Sandbox, tools};
 
-use super::Home;
+use super::{Home, execute};
 use crate::influx::assert_failure;
 
 #[track_caller]
@@ -96,6 +96,19 @@ fn correction_is_refused_if_it_or_its_undo_needs_too_many_tombstones() {
 
     let preview = tools::run(&mut home.correct("DELETE FROM m WHERE h != '0'", &[]));
     assert!(preview.contains("removes 5000 points"), "{preview}");
+}
+
+#[test]
+fn move_to_a_name_that_is_still_forwarded_is_refused_until_that_name_is_freed_as_advised() {
+    let home = Home::new("a v=1 1\nc v=2 1");
+    execute(home.node.client(), "ALTER MEASUREMENT a RENAME TO b");
+    let statement = "UPDATE c SET _name = 'a'";
+
+    assert_refused(&home, statement, "`DROP MEASUREMENT a`");
+    execute(home.node.client(), "DROP MEASUREMENT a");
+    home.apply(statement, "undo");
+
+    home.assert_values("b v=1 1\na v=2 1");
 }
 
 /// The real node would first have to be given an open migration, or millions of spans.

@@ -1,11 +1,15 @@
 //! The response of `GET /api/v1/correct`: what a client must know of a database to plan a correction.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 /// A database, under its own name. DBRP mappings do not apply.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct DatabaseDescription {
     pub policies: Vec<PolicyDescription>,
+    /// The old names of measurements whose writes are still forwarded, each with the new name. No step can use them.
+    pub old_names: BTreeMap<String, String>,
     /// Those of all databases, since any of them may read this one.
     pub continuous_queries: Vec<ContinuousQueryDescription>,
     pub is_clustered: bool,
@@ -20,7 +24,7 @@ pub struct DatabaseDescription {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct PolicyDescription {
     pub name: String,
-    /// The same on all members, and in a restored backup. A policy that is dropped and created again gets another.
+    /// The same on all members, and after a restore of the whole node. A policy that is dropped and created again gets another.
     pub id: String,
     pub is_default: bool,
     pub has_subscriptions: bool,

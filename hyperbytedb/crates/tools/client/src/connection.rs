@@ -530,6 +530,24 @@ impl Connection {
         user.into_iter().chain(paths).collect()
     }
 
+    /// The same connection for a command that may run in another directory.
+    #[must_use]
+    pub fn with_absolute_paths(&self) -> Self {
+        let mut connection = self.clone();
+        let paths = [
+            &mut connection.password_file,
+            &mut connection.unix_socket,
+            &mut connection.ca,
+        ];
+        for path in paths.into_iter().flatten() {
+            // Without a current directory, the path as it was given is the best there is.
+            if let Ok(absolute) = std::path::absolute(&*path) {
+                *path = absolute;
+            }
+        }
+        connection
+    }
+
     /// The URL without credentials.
     #[must_use]
     pub fn redacted_url(&self) -> String {

@@ -5,6 +5,7 @@ const REFUSAL: &str = "fields not supported in WHERE clause during deletion";
 /// A sentence for the user, if a statement has failed with `message` because its condition has a field.
 pub(crate) fn delete_hint(message: &str) -> Option<&'static str> {
     message.contains(REFUSAL).then_some(
-        "To delete points by their values, give the DELETE to `hyperbytedb correct`, which shows a preview first.",
+        "To delete points by their values, give a DELETE with that condition to `hyperbytedb correct`, which shows a \
+         preview first.",
     )
 }

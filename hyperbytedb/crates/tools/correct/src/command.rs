@@ -1,5 +1,6 @@
 //! The options of `hyperbytedb correct`, and the course of a preview, a correction and an undo.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -17,12 +18,14 @@ use crate::batch::{Batch, Pass, Policy};
 use crate::error::{CorrectError, FileError, Result, StatementError};
 use crate::journal::{Address, Header, Journal, Request, Tally};
 use crate::node::Node;
-use crate::passes::run_passes;
-use crate::plan::{Summary, plan};
+use crate::passes::{LivePolicy, run_passes, skipped_points};
+use crate::plan::{Extent, Summary, plan};
 use crate::point::shorten;
 use crate::report::{self, print_lines};
 use crate::roll_ups::backfills;
 use crate::statement::{OnConflict, bind};
+
+const SHOWN_SKIPPED_POINTS: usize = 20;
 
 const EXAMPLES: &str = "Examples of statements:
   DELETE FROM temp WHERE value = 85
@@ -44,7 +47,7 @@ pub struct CorrectCommand {
     /// A DELETE, whose condition may compare fields, or an UPDATE
     #[arg(required_unless_present = "undo", requires = "db")]
     statement: Option<String>,
-    /// Database to correct. An undo needs it only if the database has been renamed
+    /// Database to correct. An undo needs it only if the database has been renamed or restored
     #[arg(long, visible_alias = "database")]
     db: Option<String>,
     /// Save the old values in this file, and make the correction. After an interruption, repeat the command
@@ -93,6 +96,8 @@ struct Database {
     connection: Connection,
     node: Node,
     description: DatabaseDescription,
+    /// Whether it is a copy of the database that a file belongs to, so that its policies have other ids.
+    is_copy: bool,
 }
 
 impl Database {
@@ -105,18 +110,34 @@ impl Database {
             connection: connection.clone(),
             description: node.describe()?,
             node,
+            is_copy: false,
         })
     }
 
-    fn policies(&self) -> Vec<Policy> {
-        self.description
-            .policies
-            .iter()
-            .map(|policy| Policy {
-                name: policy.name.clone(),
-                id: policy.id.clone(),
+    fn live_policies(&self, extent: &Extent) -> Vec<LivePolicy> {
+        let find_live = |planned: &Policy| {
+            let present = self.description.policies.iter().find(|present| {
+                present.name == planned.name && (self.is_copy || present.id == planned.id)
+            })?;
+            Some(LivePolicy {
+                planned: planned.clone(),
+                present: Policy {
+                    name: present.name.clone(),
+                    id: present.id.clone(),
+                },
             })
-            .collect()
+        };
+        extent.policies.iter().filter_map(find_live).collect()
+    }
+
+    fn has_measurement_of(&self, extent: &Extent) -> bool {
+        self.description.policies.iter().any(|policy| {
+            let planned = extent.tables.get(&policy.name);
+            policy
+                .tables
+                .iter()
+                .any(|table| planned.is_some_and(|tables| tables.contains_key(&table.measurement)))
+        })
     }
 
     fn check_no_obstacle(&self) -> Result<()> {
@@ -135,14 +156,16 @@ impl Database {
     }
 
     /// Refuses a file of another node, or of a database that has been dropped and created again.
-    fn check_belongs(&self, journal: &Journal) -> Result<()> {
-        let planned = &journal.extent.policies;
-        if planned.is_empty()
-            || self
-                .policies()
-                .iter()
-                .any(|policy| planned.contains(policy))
-        {
+    ///
+    /// `restore --database` creates a database again too, and only the user knows that. `may_be_copy` says that the user
+    /// has named the database for an undo.
+    fn check_belongs(&mut self, journal: &Journal, may_be_copy: bool) -> Result<()> {
+        let extent = &journal.extent;
+        if extent.policies.is_empty() || !self.live_policies(extent).is_empty() {
+            return Ok(());
+        }
+        if may_be_copy && self.has_measurement_of(extent) {
+            self.is_copy = true;
             return Ok(());
         }
 
@@ -150,6 +173,19 @@ impl Database {
             database: quote_ident(&self.name),
             url: self.connection.redacted_url(),
         }))
+    }
+
+    /// The node would refuse every step that names such a measurement.
+    fn check_no_old_name(&self, extent: &Extent) -> Result<()> {
+        for measurement in extent.tables.values().flat_map(BTreeMap::keys) {
+            if let Some(new_name) = self.description.old_names.get(measurement) {
+                return Err(CorrectError::OldName {
+                    old: quote_ident(measurement),
+                    new: quote_ident(new_name),
+                });
+            }
+        }
+        Ok(())
     }
 
     /// Plans the correction, and prints the preview.
@@ -162,6 +198,7 @@ impl Database {
         let now = Utc::now().timestamp_nanos_opt().unwrap_or(i64::MAX);
         let rules = bind(&statement, &self.description, request.on_conflict, now)?;
         let summary = plan(&mut self.node, &rules, request.on_conflict, on_batch)?;
+        self.check_no_old_name(&summary.extent)?;
 
         let mut passes = Vec::new();
         if summary.points > 0 {
@@ -236,7 +273,7 @@ fn apply(command: &CorrectCommand, request: Request, path: &Path) -> Result<Endi
     }
 
     let connection = connection_for(command, &header.address, &journal)?;
-    resume(&connection, &request.database, &mut journal)
+    resume(&connection, &request.database, false, &mut journal)
 }
 
 fn plan_into(journal: &mut Journal, connection: &Connection, request: Request) -> Result<Database> {
@@ -266,10 +303,11 @@ fn undo(command: &CorrectCommand, path: &Path) -> Result<Ending> {
 
     let connection = connection_for(command, &header.address, &journal)?;
     let name = command.db.as_ref().unwrap_or(&header.request.database);
+    let may_be_copy = command.db.is_some();
     if journal.current() > 0 {
         let last_undo = &journal.runs[journal.current()];
         if !last_undo.is_finished {
-            return resume(&connection, name, &mut journal);
+            return resume(&connection, name, may_be_copy, &mut journal);
         }
         if last_undo.tally.skipped == 0 {
             return Err(journal.error(FileError::Undone));
@@ -277,7 +315,7 @@ fn undo(command: &CorrectCommand, path: &Path) -> Result<Ending> {
     }
 
     let mut database = Database::connect(&connection, name)?;
-    database.check_belongs(&journal)?;
+    database.check_belongs(&journal, may_be_copy)?;
     database.check_no_obstacle()?;
 
     let passes: Vec<Pass> = journal.steps(1).iter().map(|step| step.pass).collect();
@@ -291,13 +329,18 @@ fn undo(command: &CorrectCommand, path: &Path) -> Result<Ending> {
 }
 
 /// Goes on with the run that an earlier command has left unfinished.
-fn resume(connection: &Connection, name: &str, journal: &mut Journal) -> Result<Ending> {
+fn resume(
+    connection: &Connection,
+    name: &str,
+    may_be_copy: bool,
+    journal: &mut Journal,
+) -> Result<Ending> {
     let advice = undo_command(connection, journal);
     let mut database = match Database::connect(connection, name) {
         Ok(database) => database,
         Err(error) => return Ok(Err(unfinished(&error, journal, &advice))),
     };
-    database.check_belongs(journal)?;
+    database.check_belongs(journal, may_be_copy)?;
 
     Ok(match database.check_no_obstacle() {
         Ok(()) => complete(&mut database, journal),
@@ -308,13 +351,16 @@ fn resume(connection: &Connection, name: &str, journal: &mut Journal) -> Result<
 /// Sends the remaining steps of the latest run, and reports its result.
 fn complete(database: &mut Database, journal: &mut Journal) -> Ending {
     let advice = undo_command(&database.connection, journal);
-    let policies = database.policies();
+    let policies = database.live_policies(&journal.extent);
     run_passes(&mut database.node, journal, &policies)
         .map_err(|error| unfinished(&error, journal, &advice))?;
 
     let is_undo = journal.current() > 0;
     let tally = journal.runs[journal.current()].tally;
     print_lines(&result_lines(tally, is_undo, &advice));
+    let skipped = skipped_points(journal, SHOWN_SKIPPED_POINTS)
+        .map_err(|error| unfinished(&error, journal, &advice))?;
+    print_lines(&report::skipped(&skipped, tally.skipped));
     print_lines(&report::roll_ups(backfills(
         &database.description,
         &database.name,
@@ -332,7 +378,7 @@ fn complete(database: &mut Database, journal: &mut Journal) -> Ending {
     let next_step = if is_undo {
         "If a later correction has changed them, undo that one, and repeat this command"
     } else {
-        "Run the statement without --apply to see what is left"
+        "All other points are corrected, so check only the skipped ones, and correct them with a condition on their times"
     };
     Err(PartialFailure(format!(
         "skipped {}, because somebody has changed their values meanwhile; a skipped point that was to move may have \
@@ -382,7 +428,7 @@ fn undo_command(connection: &Connection, journal: &Journal) -> String {
     if saved_address != Some(&address_of(connection)) {
         words.push(format!("--url={}", connection.redacted_url()));
     }
-    words.extend(connection.login_arguments());
+    words.extend(connection.with_absolute_paths().login_arguments());
 
     let quoted: Vec<String> = words.iter().map(|word| shell_quote(word)).collect();
     format!("hyperbytedb correct {}", quoted.join(" "))

@@ -30,6 +30,11 @@ pub enum CorrectError {
     NoDatabase { url: String, database: String },
     #[error("{0} cannot correct data; upgrade it to the version of this program")]
     OldNode(String),
+    #[error(
+        "{old} has been renamed to {new}, which still gets its writes; use the new name, or free the old one with \
+         `DROP MEASUREMENT {old}`"
+    )]
+    OldName { old: String, new: String },
     #[error("the node cannot make a correction now: {0}")]
     Obstacle(String),
     #[error(
@@ -166,7 +171,8 @@ pub enum FileError {
     #[error("this correction has already been undone")]
     Undone,
     #[error(
-        "the database {database} on {url} is not the one that this file belongs to; name the right one with --url and --db"
+        "the database {database} on {url} is not the one that this file belongs to; name the right one with --url and \
+         --db. An undo also accepts a restored copy of it, if --db names that copy"
     )]
     OtherDatabase { database: String, url: String },
 }

@@ -7,12 +7,23 @@ use crate::batch::{Batch, Change, Pass, Policy, build_step};
 use crate::error::Result;
 use crate::journal::{Journal, Outcome, StepId, Tally};
 use crate::node::Node;
+use crate::point::point_name;
 
 /// Changes, each with its index in its batch.
 type Selected = Vec<(usize, Change)>;
 
-/// Sends the remaining steps of the journal's latest run. `live_policies` are those that the node still has.
-pub fn run_passes(node: &mut Node, journal: &mut Journal, live_policies: &[Policy]) -> Result<()> {
+/// A policy of the plan, and the one that stands for it on the node.
+pub struct LivePolicy {
+    pub planned: Policy,
+    pub present: Policy,
+}
+
+/// Sends the remaining steps of the journal's latest run. `live_policies` lacks those that are gone.
+pub fn run_passes(
+    node: &mut Node,
+    journal: &mut Journal,
+    live_policies: &[LivePolicy],
+) -> Result<()> {
     let run = journal.current();
     let mut steps = journal.steps(run);
     steps.retain(|&step| !journal.runs[run].has_outcome(step));
@@ -44,8 +55,8 @@ pub fn run_passes(node: &mut Node, journal: &mut Journal, live_policies: &[Polic
             let changes = select(journal, step, changes)?;
 
             let mut report = StepReport::default();
-            if live_policies.contains(&policy) {
-                sender.send(&policy, &changes, 0, &mut report)?;
+            if let Some(live) = live_policies.iter().find(|live| live.planned == policy) {
+                sender.send(&live.present, &changes, 0, &mut report)?;
             } else {
                 report.expired.extend(0..changes.len());
             }
@@ -55,6 +66,27 @@ pub fn run_passes(node: &mut Node, journal: &mut Journal, live_policies: &[Polic
         }
     }
     Ok(())
+}
+
+/// Names the first `limit` points that the latest run has skipped.
+pub fn skipped_points(journal: &Journal, limit: usize) -> Result<Vec<String>> {
+    let run = journal.current();
+    let mut names = Vec::new();
+    for step in journal.steps(run) {
+        let skipped = journal.outcome(run, step)?.unwrap_or_default().skipped;
+        if skipped.is_empty() || names.len() == limit {
+            continue;
+        }
+
+        let batch = journal.batch(step.batch)?;
+        let name = |index: &usize| {
+            let change = batch.changes.get(*index)?;
+            let series = &change.values.first()?.series;
+            Some(point_name(&batch.policy.name, series, change.time))
+        };
+        names.extend(skipped.iter().filter_map(name).take(limit - names.len()));
+    }
+    Ok(names)
 }
 
 /// The changes of a batch that the latest run sends in this step.

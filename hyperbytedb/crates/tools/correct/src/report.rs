@@ -83,7 +83,10 @@ fn describe_series(summary: &SeriesSummary) -> Vec<String> {
 
     let show = |content: &Content| shorten(&content.to_string());
     let added = new.keys().filter(|field| !old.contains_key(*field));
-    for field in old.keys().chain(added) {
+    let mut fields: Vec<_> = old.keys().chain(added).collect();
+    // The user judges a point by the fields that the statement reads, so those must not be cut off.
+    fields.sort_by_key(|field| !summary.read_fields.contains(field));
+    for field in fields {
         let name = shorten(field);
         match (old.get(field), new.get(field)) {
             (Some(old), None) => effects.push(format!("loses {name}={}", show(old))),
@@ -196,10 +199,20 @@ fn field_note(
             && !field.types.contains(&field_type.to_string())
     })?;
     Some(format!(
-        "The field {name} gets {new_type} values beside its {} ones, and a query reads only one type. ALTER FIELD gives \
-         all values the same type.",
+        "The field {name} gets {new_type} values beside its {} ones, and a query may not show them all. ALTER FIELD \
+         gives all values the same type.",
         field.types.join(" and ")
     ))
+}
+
+/// Lists the first points of the `count` that a run has skipped.
+pub fn skipped(names: &[String], count: u64) -> Vec<String> {
+    let mut lines: Vec<String> = names.iter().map(|name| format!("Skipped {name}")).collect();
+    let others = count.saturating_sub(names.len() as u64);
+    if others > 0 {
+        lines.push(format!("… and {others} more"));
+    }
+    lines
 }
 
 /// The statements stand alone on their lines, so that a script can run them.

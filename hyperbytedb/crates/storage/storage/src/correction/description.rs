@@ -29,6 +29,7 @@ pub(crate) fn describe_database(state: &EngineState, name: &str) -> Result<Datab
             .iter()
             .map(|policy| describe_policy(&schema, database, policy))
             .collect(),
+        old_names: old_names(database, state.clock.now_ns()),
         continuous_queries: schema.databases.values().flat_map(queries).collect(),
         is_clustered: state.replication.source.is_some(),
         has_raised_format,
@@ -49,6 +50,17 @@ pub(crate) fn describe_database(state: &EngineState, name: &str) -> Result<Datab
             .collect();
     }
     Ok(description)
+}
+
+fn old_names(database: &Database, now_ns: i64) -> BTreeMap<String, String> {
+    let names = &database.measurement_names;
+    names
+        .renames_from(0)
+        .filter_map(|rename| {
+            let new_name = names.forwarded(&rename.from, now_ns)?;
+            Some((rename.from.clone(), new_name.to_string()))
+        })
+        .collect()
 }
 
 /// Leaves out the tables.

@@ -62,6 +62,8 @@ pub struct SeriesSummary {
     pub first_fields: Fields,
     pub first_target: Rc<Series>,
     pub first_result: Fields,
+    /// The fields on which the correction relies.
+    pub read_fields: Vec<Rc<str>>,
 }
 
 impl Summary {
@@ -90,6 +92,7 @@ impl Summary {
                     first_fields: edit.before.clone(),
                     first_target: corrected.series.clone(),
                     first_result: corrected.fields.clone(),
+                    read_fields: edit.guarded.clone(),
                 });
             }
 
