@@ -43,6 +43,12 @@ fn step_that_is_invalid_misdirected_or_too_large_is_refused_with_its_cause_and_c
             400,
             "does not list",
         ),
+        (
+            "",
+            &json!([[{"series": 0, "time": "1", "field": "time", "new": "1"}]]),
+            400,
+            "named time",
+        ),
         ("", &json!(many), 400, "20000 values"),
         (
             "",

@@ -81,6 +81,8 @@ pub enum InvalidStep {
     TimeOutOfRange(usize),
     #[error("change {0} would write a number that is not finite")]
     NotFinite(usize),
+    #[error("change {0} would write a value with an empty name, or a field named time")]
+    InvalidName(usize),
     #[error("change {0} lists a value that the step has listed before")]
     RepeatedValue(usize),
     #[error(
@@ -141,6 +143,10 @@ impl Step {
                 if matches!(value.new, Some(Content::Float(number)) if !number.is_finite()) {
                     return Err(InvalidStep::NotFinite(index));
                 }
+                if value.new.is_some() && !has_valid_names(&self.series[value.series], &value.field)
+                {
+                    return Err(InvalidStep::InvalidName(index));
+                }
                 if !listed.insert((value.series, value.time, &value.field)) {
                     return Err(InvalidStep::RepeatedValue(index));
                 }
@@ -148,6 +154,13 @@ impl Step {
         }
         Ok(())
     }
+}
+
+/// Names that line protocol cannot express are allowed, because other protocols store them, and an undo must restore them.
+fn has_valid_names(series: &Series, field: &str) -> bool {
+    let has_empty_name =
+        series.measurement.is_empty() || series.tags.contains_key("") || field.is_empty();
+    !has_empty_name && field != "time"
 }
 
 /// The outcome of a step. All changes that it does not list are made, now or earlier.

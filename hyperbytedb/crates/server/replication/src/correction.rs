@@ -8,7 +8,7 @@ use super::cluster::Cluster;
 use super::error::ReplicationError;
 
 impl Cluster {
-    /// Refuses a step at once while a member is down. The step would only time out, after it has raised the formats.
+    /// Refuses a step at once while a member is known to be down. The step would only time out, after it has raised the formats.
     ///
     /// # Errors
     /// When this node may not change the schema, or another one does not respond.
@@ -93,7 +93,7 @@ pub(super) fn refusal_by_older_node(error: ClusterError) -> Option<ReplicationEr
     let message = match error.code {
         ErrorCode::Protocol => error.message,
         ErrorCode::UnknownChange => "all nodes must support corrections, but this node's replicator or the leader \
-            runs an older version: upgrade the nodes that `hyperbytedb cluster status` shows with one"
+            runs an older version: upgrade it; `hyperbytedb cluster status` shows the version of each node"
             .to_string(),
         _ => return None,
     };

@@ -226,6 +226,20 @@ impl Tombstone {
         TimeSpan::new(self.min_time, self.max_time)
     }
 
+    /// Encloses the times within `time` that it applies to, and is empty if there are none. The spans of a correction may
+    /// lie years apart, and the files between them are not affected.
+    #[must_use]
+    pub fn time_span_within(&self, time: TimeSpan) -> TimeSpan {
+        let Some(part) = &self.part else {
+            return self.time_span().intersect(time);
+        };
+        match part.spans.overlapping(time) {
+            [] => TimeSpan::new(i64::MAX, i64::MIN),
+            [only] => only.intersect(time),
+            [first, .., last] => first.hull(*last).intersect(time),
+        }
+    }
+
     /// Returns true if it hides a value with this version, provided that series, time and field match.
     #[must_use]
     pub fn hides_version(&self, version: Version) -> bool {

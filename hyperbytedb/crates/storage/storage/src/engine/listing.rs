@@ -134,7 +134,7 @@ impl Engine {
                 .filter(|resolved| resolved.applies_to_file(file))
             {
                 let tombstone = &resolved.definition.tombstone;
-                let clamp = |span: TimeSpan| span.intersect(tombstone.time_span());
+                let clamp = |span: TimeSpan| tombstone.time_span_within(span);
                 let tombstone_key = format!("!{} ", tombstone.version);
                 let times = file.time_ranges().into_iter().map(clamp);
                 times.for_each(|time| append(time, &tombstone_key));

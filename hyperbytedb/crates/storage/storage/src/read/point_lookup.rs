@@ -45,6 +45,13 @@ struct SeriesPoints<'a> {
     times: &'a [i64],
 }
 
+impl SeriesPoints<'_> {
+    fn has_time_within(self, span: TimeSpan) -> bool {
+        let index = self.times.partition_point(|time| *time < span.first);
+        self.times.get(index).is_some_and(|time| *time <= span.last)
+    }
+}
+
 impl ReadView {
     /// Passes merged rows to `visit` that include all of `wanted` which exist. Their values are as they were written,
     /// so a field may have several columns, and no cast hides a value. Within one piece, no row of a series is left out
@@ -92,6 +99,13 @@ impl ReadView {
             return Ok(());
         };
 
+        if let Some(gap) = self.evicted_file_between(points, time) {
+            for half in split_at_time(points, gap.first) {
+                self.look_up_points(&half, columns, visit)?;
+            }
+            return Ok(());
+        }
+
         let view = self.for_series(points.iter().map(|it| it.series).collect());
         let bytes = view.estimate_bytes(time)?;
         if bytes == 0 {
@@ -107,6 +121,23 @@ impl ReadView {
             self.look_up_points(&half, columns, visit)?;
         }
         Ok(())
+    }
+
+    /// The times of a file that would have to be downloaded, although none of the points can be in it. Of several, it
+    /// takes the middle one, which keeps the recursion shallow.
+    fn evicted_file_between(
+        &self,
+        points: &[SeriesPoints<'_>],
+        time: TimeSpan,
+    ) -> Option<TimeSpan> {
+        let mut gaps: Vec<TimeSpan> = self
+            .files_within(time)
+            .filter(|file| self.data_files.is_evicted(file))
+            .map(|file| file.time_span())
+            .filter(|span| !points.iter().any(|it| it.has_time_within(*span)))
+            .collect();
+        gaps.sort_unstable();
+        gaps.get(gaps.len() / 2).copied()
     }
 
     /// The approximate memory of the selected series' rows in a time range.
@@ -142,6 +173,20 @@ impl ReadView {
                 .read(file, &footer, &[], &ranges, time, ReadMode::UncachedValues)?;
         Ok(rows.len() as u64 * row_bytes)
     }
+}
+
+/// The points before a time, and the others.
+fn split_at_time<'a>(points: &[SeriesPoints<'a>], time: i64) -> [Vec<SeriesPoints<'a>>; 2] {
+    let mut halves = [Vec::new(), Vec::new()];
+    for &SeriesPoints { series, times } in points {
+        let (earlier, later) = times.split_at(times.partition_point(|other| *other < time));
+        for (half, times) in halves.iter_mut().zip([earlier, later]) {
+            if !times.is_empty() {
+                half.push(SeriesPoints { series, times });
+            }
+        }
+    }
+    halves
 }
 
 /// Divides several series, or else the times of one.

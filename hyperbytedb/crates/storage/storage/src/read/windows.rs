@@ -103,9 +103,11 @@ impl ReadView {
             .filter(|run| resolved.applies_to_run(run))
             .flat_map(SortedRun::time_spans);
 
-        let deleted = definition.tombstone.time_span();
-        let sources = files.chain(runs);
-        sources.map(|source| deleted.intersect(source)).collect()
+        files
+            .chain(runs)
+            .map(|source| definition.tombstone.time_span_within(source))
+            .filter(|hidden| !hidden.is_empty())
+            .collect()
     }
 
     /// The time ranges in which values in memory need a cast. Values in files are cast as they are read.

@@ -130,11 +130,11 @@ impl DatabaseTombstone {
     #[must_use]
     pub fn applies_to_entry(&self, file: &FileEntry, clean_seq: u64) -> bool {
         let tombstone = &self.tombstone;
+        let file_times = TimeSpan::new(file.min_time, file.max_time);
         clean_seq < tombstone.seq
             && file.min_version < tombstone.hides_below()
             && (file.max_version >= tombstone.floor || !file.min_version.is_migrated())
-            && file.min_time <= tombstone.max_time
-            && file.max_time >= tombstone.min_time
+            && !tombstone.time_span_within(file_times).is_empty()
             && (self.hidden_fields().is_none()
                 || file
                     .columns

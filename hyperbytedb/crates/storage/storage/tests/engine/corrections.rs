@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use correction_protocol::{StepReport, TombstoneCount};
+use points::TimeSpan;
 use points::line_protocol::{DecodeOptions, decode};
 use storage::correction::StepTarget;
 use storage::migration::MigrationStep;
@@ -17,7 +18,7 @@ use storage::{
 };
 
 use crate::change_helpers::ApplyChanges;
-use crate::common::{Value, float, open, visible_values, write};
+use crate::common::{Value, float, open, table, visible_values, write};
 use crate::formats::copy_fixture;
 use crate::steps::{ListedValue, commit, plan, run_step, step_with, target};
 
@@ -55,6 +56,33 @@ fn used_tombstones(engine: &Engine) -> (u64, u64) {
         limit.tombstones - spare.tombstones,
         limit.spans - spare.spans,
     )
+}
+
+#[test]
+fn removal_of_distant_points_changes_no_day_between_them_not_even_by_its_purge() {
+    const YEAR_NS: i64 = 365 * 86_400 * 1_000_000_000;
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |_| {});
+    for time in [0, YEAR_NS, 2 * YEAR_NS] {
+        write_lines(&engine, &format!("m v=85 {time}\nm v=20 {}", time + 1));
+    }
+    engine.flush().unwrap();
+    engine.compact(None).unwrap();
+    let middle_day = || {
+        let days = engine.day_fingerprints(&table("m"), TimeSpan::new(YEAR_NS, YEAR_NS + 1));
+        days[0].fingerprint.clone()
+    };
+    let before = middle_day();
+
+    run(
+        &engine,
+        &[0, 2 * YEAR_NS].map(|time| ("", time, "v", "85", "")),
+    );
+    assert_eq!(middle_day(), before);
+    engine.compact(None).unwrap();
+
+    assert_eq!(middle_day(), before);
+    assert_eq!(listed(&engine).len(), 4);
 }
 
 #[test]
