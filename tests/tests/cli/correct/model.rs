@@ -217,7 +217,7 @@ fn run_round(home: &Home, interrupter: &Interrupter, rng: &mut SeededRng, file: 
     if !on_conflict.is_empty() {
         flags.extend(["--on-conflict", on_conflict]);
     }
-    println!("{statement} {flags:?}");
+    eprintln!("{statement} {flags:?}");
 
     let Some(after) = expected(&rows, condition, update, on_conflict) else {
         assert_failure(&mut home.correct(&statement, &flags), 1, "--on-conflict");

@@ -152,7 +152,7 @@ impl TombstoneFilter for ModelTombstones<'_> {
     fn find_hidden(&self, rows: &Rows) -> Hidden {
         let columns = columns();
         let applies = |tombstone: &DatabaseTombstone, column: Option<ColumnId>| match column {
-            None => tombstone.fields().is_none(),
+            None => tombstone.hidden_fields().is_none(),
             Some(column) => tombstone.applies_to_field(&columns[column as usize].name),
         };
         let mut hidden = Hidden::test_each(rows, |column, series, time, version| {
