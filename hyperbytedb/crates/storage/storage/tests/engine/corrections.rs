@@ -62,11 +62,14 @@ fn used_tombstones(engine: &Engine) -> (u64, u64) {
 fn removal_of_distant_points_changes_no_day_between_them_not_even_by_its_purge() {
     const YEAR_NS: i64 = 365 * 86_400 * 1_000_000_000;
     let directory = tempfile::tempdir().unwrap();
-    let engine = open(directory.path(), |_| {});
+    // Otherwise all years would share one file.
+    let engine = open(directory.path(), |config| {
+        config.compaction.target_bytes = 1;
+    });
     for time in [0, YEAR_NS, 2 * YEAR_NS] {
         write_lines(&engine, &format!("m v=85 {time}\nm v=20 {}", time + 1));
+        engine.flush().unwrap();
     }
-    engine.flush().unwrap();
     engine.compact(None).unwrap();
     let middle_day = || {
         let days = engine.day_fingerprints(&table("m"), TimeSpan::new(YEAR_NS, YEAR_NS + 1));
