@@ -350,7 +350,7 @@ struct ModelRun<'a> {
     engine: Option<Arc<Engine>>,
     model: Arc<Mutex<Model>>,
     /// Held views, each with the points that were visible when it was opened; later deletes may hide some.
-    views: Vec<(ReadView, PointMap)>,
+    views: Vec<(ReadView, PointMap, BTreeSet<u32>)>,
 }
 
 /// The error that stopped a change.
@@ -629,7 +629,8 @@ impl<'a> ModelRun<'a> {
                     .read_view(&table_name(policy, measurement), TimeSpan::ALL);
                 if let Some(view) = view.map_err(to_message)? {
                     let visible = read_points(&view, policy, measurement)?;
-                    self.views.push((view, visible));
+                    let ids = view.table.with_series(|index| index.ids().collect());
+                    self.views.push((view, visible, ids));
                 }
             }
             HistoryStep::RereadViews => self.reread_views()?,
@@ -732,7 +733,7 @@ impl<'a> ModelRun<'a> {
     }
 
     fn reread_views(&mut self) -> Result<(), String> {
-        for (view, before) in std::mem::take(&mut self.views) {
+        for (view, before, known_ids) in std::mem::take(&mut self.views) {
             let visible = read_points(&view, 0, 0)?;
             let values = |points: &PointMap| -> BTreeSet<(String, i64, usize, Value)> {
                 let points = points.iter();
@@ -740,9 +741,9 @@ impl<'a> ModelRun<'a> {
                     .map(|(key, value)| (key.2.clone(), key.3, key.4, value.clone()))
                     .collect()
             };
-            // Series that were deleted since are no longer in the index.
+            // Series that were deleted or have expired since are no longer in the index, or have returned with another id.
             let live: BTreeSet<String> = view.table.with_series(|index| {
-                let ids = index.ids();
+                let ids = index.ids().filter(|id| known_ids.contains(id));
                 ids.map(|id| series_label(&index.tags(id))).collect()
             });
             let mut expected = values(&before);
