@@ -13,6 +13,7 @@ mod corrections;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -825,9 +826,38 @@ fn assert_violation_detected(invariant: Invariant, known_seed: u64) {
     eprintln!("{invariant:?}: {failure}");
 }
 
+/// A file of one day overwrites a point between two backlogs of many days. Random histories hardly ever do that.
+fn overwrite_between_two_files(violated_invariant: Option<Invariant>) -> Result<(), String> {
+    let directory = tempfile::tempdir().unwrap();
+    let mut rng = ModelRng(SeededRng::new(1));
+    let mut run = ModelRun::new(directory.path(), Flushes::OnRequest, 1, violated_invariant);
+    run.start()?;
+
+    let time = NOON - 400 * DAY;
+    let backlog = |days: Range<i64>| days.map(|day| time + day * DAY).collect();
+    let flushes = [backlog(-100..100), vec![time], backlog(-300..-150)];
+    for (value, times) in (0..).zip(flushes) {
+        let write = ModelChange::Write {
+            policy: 0,
+            measurement: 0,
+            points: times
+                .into_iter()
+                .map(|time| (0, false, time, 0, value))
+                .collect(),
+        };
+        run.run_step(HistoryStep::Change(write), &mut rng)?;
+        run.run_step(HistoryStep::Flush, &mut rng)?;
+    }
+
+    run.run_step(HistoryStep::AdvanceClocks(2), &mut rng)?;
+    run.run_step(HistoryStep::AutoCompact, &mut rng)?;
+    run.check()
+}
+
 #[test]
 fn model_detects_compaction_of_non_adjacent_files() {
-    assert_violation_detected(Invariant::NoInterleavedFile, 143);
+    assert_eq!(overwrite_between_two_files(None), Ok(()));
+    assert!(overwrite_between_two_files(Some(Invariant::NoInterleavedFile)).is_err());
 }
 
 #[test]
@@ -847,5 +877,5 @@ fn model_detects_removal_of_files_that_are_being_read() {
 
 #[test]
 fn model_detects_non_atomic_file_replacement() {
-    assert_violation_detected(Invariant::OneTransaction, 15);
+    assert_violation_detected(Invariant::OneTransaction, 6);
 }
