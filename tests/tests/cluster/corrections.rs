@@ -129,7 +129,7 @@ fn first_correction_is_refused_until_all_nodes_are_upgraded_and_then_keeps_older
         cluster.nodes[old].start();
         wait::until("the older node is rejected", RECOVERY_TIMEOUT, || {
             let log = cluster.nodes[old].replicator_log();
-            log.contains("upgrade the older one").then_some(())
+            log.contains("requires 5: upgrade").then_some(())
         });
     }
 }
