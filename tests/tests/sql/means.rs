@@ -26,7 +26,7 @@ const FORMS: &[(&str, bool)] = &[
     ("SELECT avg(max(#)) OVER w FROM m GROUP BY time WINDOW w AS () LIMIT 1", false),
     ("SELECT (SELECT avgIf(#, time > 0) FROM m) AS mean", false),
     ("SELECT (SELECT avg(#) FROM m) AS mean", true),
-    ("SELECT avg(#) FROM m WHERE time <= (SELECT max(time) FROM m) AND # IS NOT NULL", false),
+    ("SELECT avg(#) FROM m WHERE time <= (SELECT max(time) FROM m) AND # IS NOT NULL", true),
     ("SELECT avgIf(#, time > 0), 1 AS time FROM m", false),
     ("SELECT avg(#), avg(time), avg(length(host)), avg(toDecimal64(1.5, 1)), avg(0.5) FROM m", false),
 ];
