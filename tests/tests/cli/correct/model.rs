@@ -92,7 +92,7 @@ const UPDATES: [Update; 9] = [
     }),
 ];
 
-fn series_of(row: &Row) -> String {
+fn series_key(row: &Row) -> String {
     let tags: String = row
         .tags
         .iter()
@@ -104,7 +104,7 @@ fn series_of(row: &Row) -> String {
 fn values_of(row: &Row) -> Values {
     let value = |(name, content): (&&str, &i64)| {
         (
-            (series_of(row), row.time, name.to_string()),
+            (series_key(row), row.time, name.to_string()),
             format!("{content}i"),
         )
     };
@@ -158,7 +158,7 @@ fn expected(
         let mut result = row.clone();
         if !is_selected(row) || update(&mut result).is_none() {
             values.extend(values_of(row));
-        } else if series_of(&result) == series_of(row) {
+        } else if series_key(&result) == series_key(row) {
             values.extend(values_of(&result));
         } else {
             moved.extend(values_of(&result));

@@ -23,7 +23,7 @@ pub enum Content {
 impl Content {
     /// The content of a column in one row; `None` if the row lacks the field.
     #[must_use]
-    pub fn of_row(column: &FieldColumn, row: usize) -> Option<Self> {
+    pub fn from_row(column: &FieldColumn, row: usize) -> Option<Self> {
         if !column.is_present(row) {
             return None;
         }

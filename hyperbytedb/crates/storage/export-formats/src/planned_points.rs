@@ -88,7 +88,7 @@ fn series_points(points: &Table, rows: Range<usize>) -> SeriesPoints {
             .or_insert_with(|| vec![None; rows.len()]);
         for (content, row) in contents.iter_mut().zip(rows.clone()) {
             if content.is_none() {
-                *content = Content::of_row(column, row);
+                *content = Content::from_row(column, row);
             }
         }
     }

@@ -130,7 +130,7 @@ impl Database {
         extent.policies.iter().filter_map(find_live).collect()
     }
 
-    fn has_measurement_of(&self, extent: &Extent) -> bool {
+    fn has_planned_measurement(&self, extent: &Extent) -> bool {
         self.description.policies.iter().any(|policy| {
             let planned = extent.tables.get(&policy.name);
             policy
@@ -164,7 +164,7 @@ impl Database {
         if extent.policies.is_empty() || !self.live_policies(extent).is_empty() {
             return Ok(());
         }
-        if may_be_copy && self.has_measurement_of(extent) {
+        if may_be_copy && self.has_planned_measurement(extent) {
             self.is_copy = true;
             return Ok(());
         }
@@ -279,7 +279,7 @@ fn apply(command: &CorrectCommand, request: Request, path: &Path) -> Result<Endi
 fn plan_into(journal: &mut Journal, connection: &Connection, request: Request) -> Result<Database> {
     journal.begin_plan(Header {
         request: request.clone(),
-        address: address_of(connection),
+        address: node_address(connection),
     })?;
 
     let mut database = Database::connect(connection, &request.database)?;
@@ -425,7 +425,7 @@ fn undo_command(connection: &Connection, journal: &Journal) -> String {
     let mut words = vec!["--undo".to_string(), path];
 
     let saved_address = journal.header.as_ref().map(|header| &header.address);
-    if saved_address != Some(&address_of(connection)) {
+    if saved_address != Some(&node_address(connection)) {
         words.push(format!("--url={}", connection.redacted_url()));
     }
     words.extend(connection.with_absolute_paths().login_arguments());
@@ -439,7 +439,7 @@ fn absolute(path: &Path) -> PathBuf {
     std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf())
 }
 
-fn address_of(connection: &Connection) -> Address {
+fn node_address(connection: &Connection) -> Address {
     Address {
         url: connection.redacted_url(),
         unix_socket: connection.unix_socket().map(absolute),
@@ -453,7 +453,7 @@ fn connection_for(
     address: &Address,
     journal: &Journal,
 ) -> Result<Connection> {
-    if command.is_node_named == Some(true) || address_of(&command.connection) == *address {
+    if command.is_node_named == Some(true) || node_address(&command.connection) == *address {
         return Ok(command.connection.clone());
     }
 

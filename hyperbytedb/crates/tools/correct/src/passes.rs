@@ -61,7 +61,7 @@ pub fn run_passes(
                 report.expired.extend(0..changes.len());
             }
 
-            journal.add_outcome(step, outcome_of(&changes, pass, report))?;
+            journal.add_outcome(step, tally_outcome(&changes, pass, report))?;
             progress.add(journal.points_in(step));
         }
     }
@@ -150,7 +150,7 @@ fn reversed(journal: &Journal, batch: usize, mut changes: Selected) -> Result<Se
     Ok(changes)
 }
 
-fn outcome_of(changes: &Selected, pass: Pass, mut report: StepReport) -> Outcome {
+fn tally_outcome(changes: &Selected, pass: Pass, mut report: StepReport) -> Outcome {
     report.skipped.sort_unstable();
     report.expired.sort_unstable();
 

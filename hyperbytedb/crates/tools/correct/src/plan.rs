@@ -97,7 +97,7 @@ fn read_table<'a>(
                 }
                 (Verdict::Corrected(corrected), None) => {
                     let time = point.time;
-                    packer.add(time, &[PointEdit::of_selected(&rule, point, corrected)])?;
+                    packer.add(time, &[PointEdit::for_selected(&rule, point, corrected)])?;
                 }
             }
         }

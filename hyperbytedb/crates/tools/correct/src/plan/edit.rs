@@ -24,7 +24,7 @@ pub struct PointEdit {
 
 impl PointEdit {
     /// A point that the statement does not select. It has no fields if it does not exist yet.
-    pub fn of_target(series: Rc<Series>, fields: Fields) -> Self {
+    pub fn for_target(series: Rc<Series>, fields: Fields) -> Self {
         Self {
             series,
             position: 0,
@@ -36,7 +36,7 @@ impl PointEdit {
         }
     }
 
-    pub fn of_selected(rule: &SeriesRule<'_>, point: Point, corrected: Corrected) -> Self {
+    pub fn for_selected(rule: &SeriesRule<'_>, point: Point, corrected: Corrected) -> Self {
         let after = if corrected.series == rule.series {
             corrected.fields.clone()
         } else {

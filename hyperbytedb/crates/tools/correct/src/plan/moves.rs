@@ -132,12 +132,12 @@ impl<'a> Moves<'a> {
             }
         }
 
-        let source_group = self.group_of(source);
-        self.members[source_group].parent = self.group_of(target);
+        let source_group = self.find_group(source);
+        self.members[source_group].parent = self.find_group(target);
         Ok(())
     }
 
-    fn group_of(&mut self, mut member: usize) -> usize {
+    fn find_group(&mut self, mut member: usize) -> usize {
         while self.members[member].parent != member {
             let grandparent = self.members[self.members[member].parent].parent;
             self.members[member].parent = grandparent;
@@ -188,7 +188,7 @@ impl<'a> Moves<'a> {
         let mut groups: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
         for member in 0..self.members.len() {
             groups
-                .entry(self.group_of(member))
+                .entry(self.find_group(member))
                 .or_default()
                 .push(member);
         }
@@ -246,12 +246,12 @@ impl<'a> Moves<'a> {
             let edit = match (view, &mut self.members[member].selected) {
                 (View::Selected, Some((rule, _))) => match rule.apply(&point) {
                     Ok(Verdict::Corrected(corrected)) => {
-                        PointEdit::of_selected(rule, point, corrected)
+                        PointEdit::for_selected(rule, point, corrected)
                     }
                     Ok(_) => unreachable!("the same rule has corrected this point before"),
                     Err(cause) => return Err(self.point_error(member, time, cause)),
                 },
-                _ => PointEdit::of_target(self.series.items[member].clone(), point.fields),
+                _ => PointEdit::for_target(self.series.items[member].clone(), point.fields),
             };
             edits.insert(member, edit);
         }
@@ -274,7 +274,7 @@ impl<'a> Moves<'a> {
             let member = self.member(&target);
             let edit = edits
                 .entry(member)
-                .or_insert_with(|| PointEdit::of_target(target, Fields::new()));
+                .or_insert_with(|| PointEdit::for_target(target, Fields::new()));
             receive(edit, fields, self.on_conflict)
                 .map_err(|cause| self.point_error(member, time, cause))?;
         }

@@ -23,7 +23,7 @@ type Edit = (ValueKey, Option<Value>, Option<Value>);
 /// Each inner list changes together.
 type Correction = Vec<Vec<Edit>>;
 
-fn series_of(key: &ValueKey) -> (usize, bool) {
+fn host_and_tag(key: &ValueKey) -> (usize, bool) {
     let host = HOSTS.iter().position(|host| key.2.starts_with(host));
     (host.unwrap(), key.2.contains(','))
 }
@@ -39,7 +39,7 @@ fn random_correction(model: &Model, rng: &mut ModelRng) -> Correction {
     let field = (rng.below(3) == 0).then_some(chosen.4);
     let density = *rng.choose(&[2, 4, 5, 5]);
     let kind = rng.below(4);
-    let (host, has_tag) = series_of(chosen);
+    let (host, has_tag) = host_and_tag(chosen);
     let other_series = series_label(&host_tags((host + 1) % HOSTS.len(), has_tag));
 
     let mut correction = Vec::new();
@@ -104,7 +104,7 @@ fn to_step(engine: &Engine, changes: &Correction) -> Step {
     for change in changes {
         let mut values = Vec::new();
         for (key, _, _) in change {
-            let (host, has_tag) = series_of(key);
+            let (host, has_tag) = host_and_tag(key);
             let series = Series {
                 measurement: MEASUREMENTS[key.1].into(),
                 tags: host_tags(host, has_tag).0.into_iter().collect(),
@@ -141,7 +141,7 @@ fn client_changes(changes: &Correction, now: i64, rng: &mut ModelRng) -> Vec<Mod
     let count = *rng.choose(&[0, 0, 1, 3]);
     let change = |rng: &mut ModelRng| {
         let key = &rng.choose(&edits).0;
-        let (host, has_tag) = series_of(key);
+        let (host, has_tag) = host_and_tag(key);
         match rng.below(6) {
             0 => random_change(rng, now),
             1 => ModelChange::Delete {
