@@ -31,6 +31,9 @@ use crate::table::tombstone::Tombstones;
 const MERGE_ROWS: u64 = 500_000;
 
 /// A consistent view of one measurement, valid as long as it is held.
+///
+/// The view shares the table's index of series. A series that is dropped meanwhile, or loses all its points, can therefore
+/// be missing from the rest of a read.
 #[derive(Clone)]
 pub struct ReadView {
     pub table: Arc<Table>,
