@@ -46,7 +46,7 @@ fn random_lines(name: &str, times: &[i64], rng: &mut SeededRng) -> String {
 struct Tally {
     with_rows: u64,
     with_fewer_rows_read: u64,
-    /// Statements that the engine rejects with and without pushdown.
+    /// Statements that the engine rejects without pushdown, so that there is no answer to compare with.
     rejected: Vec<String>,
     different: Vec<String>,
 }
@@ -55,7 +55,12 @@ impl Tally {
     fn compare(&mut self, sql: &SqlClient, statement: &str, description: String) {
         let pushed = sql.send(statement);
         let plain = sql.with("pushdown", "false").send(statement);
-        if pushed.status == 400 && plain.status == 400 {
+
+        // A conversion fails on one of the `EXTREME_TIMES` only if it gets that row, which another condition may skip.
+        let has_skipped_overflow = pushed.status == 200
+            && statement.contains(" old ")
+            && plain.text().contains("Convert overflow");
+        if plain.status == 400 && (pushed.status == 400 || has_skipped_overflow) {
             self.rejected
                 .push(format!("{description}\n{:.300}", plain.text()));
         } else if pushed.status != 200 || sorted_lines(&pushed) != sorted_lines(&plain) {
