@@ -24,6 +24,7 @@ pub mod code {
     pub const CANNOT_CONVERT_TYPE: u32 = 70;
     pub const UNKNOWN_FORMAT: u32 = 73;
     pub const SAMPLING_NOT_SUPPORTED: u32 = 141;
+    pub const TIMEOUT_EXCEEDED: u32 = 159;
     pub const READONLY: u32 = 164;
     pub const BAD_TYPE_OF_FIELD: u32 = 169;
     pub const BAD_GET: u32 = 170;

@@ -31,6 +31,9 @@ pub const MAKES_VARIANTS: &str = "use_variant_as_common_type";
 /// With this setting, a join keeps its left side in memory instead of its right side.
 pub const SWAP_JOIN: &str = "query_plan_join_swap_table";
 
+/// Functions skip the nulls of a block in which at least this share of the rows is null. ClickHouse's default is 1.
+pub const SKIP_NULLS_FROM_SHARE: &str = "short_circuit_function_evaluation_for_nulls_threshold";
+
 /// Adds a condition to each use of a table.
 pub const TABLE_FILTERS: &str = "additional_table_filters";
 
@@ -140,10 +143,12 @@ pub fn prevents_planning(name: &str) -> bool {
         || matches!(name, "compatibility" | "profile")
 }
 
-/// Returns true if the setting says how to run joins, or lets a result depend on which rows come first.
+/// Returns true if the setting says how to run joins or when to skip nulls, or lets a result depend on which rows come first.
 #[must_use]
 pub fn fixes_join_order(name: &str) -> bool {
-    (name.contains("join") && name != "join_use_nulls") || name.contains("overflow_mode")
+    (name.contains("join") && name != "join_use_nulls")
+        || name.contains("evaluation_for_nulls")
+        || name.contains("overflow_mode")
 }
 
 /// Returns true if the setting makes the result tell how many rows have reached a limit or an aggregate.

@@ -20,9 +20,8 @@ pub enum Request {
     Run(Run),
     #[prost(message, tag = "3")]
     ScanOpened(ScanOpened),
-    /// Answers [`EstimateRows`].
-    #[prost(uint64, tag = "4")]
-    RowEstimate(u64),
+    #[prost(message, tag = "4")]
+    RowEstimate(RowEstimate),
 }
 
 /// A message from the engine.
@@ -156,6 +155,19 @@ pub struct EstimateRows {
     pub table_id: u32,
     #[prost(message, repeated, tag = "2")]
     pub ranges: Vec<ScanRange>,
+    /// The string fields that count towards [`RowEstimate::row_bytes`]. For these, the node reads the files' footers.
+    #[prost(uint32, repeated, tag = "3")]
+    pub text_columns: Vec<u32>,
+}
+
+/// Answers [`EstimateRows`].
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct RowEstimate {
+    #[prost(uint64, tag = "1")]
+    pub rows: u64,
+    /// The mean size of a row with the requested texts, in the part of the table where they are longest.
+    #[prost(uint64, tag = "2")]
+    pub row_bytes: u64,
 }
 
 /// Asks for the rows of a table. The engine applies the statement's conditions again, so extra rows do no harm.

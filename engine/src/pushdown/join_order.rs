@@ -6,18 +6,31 @@
 //!
 //! The setting applies to all joins of a statement, which must therefore have only one. A swap changes the order in
 //! which the rows leave the join, so no step above it may compute anything from that order.
+//!
+//! A swap also changes which rows share a block. ClickHouse stores a default value beneath each null, and most functions
+//! compute on that value too, unless their whole block is null. In the written order, the unmatched rows of a right or full
+//! join often come in blocks of their own, but a swap always mixes them with the others.
+//! `toUnixTimestamp(toStartOfDay(a.time, 'Europe/Berlin'))` would then round the start of 1970 down, and overflow. So a
+//! second setting makes the functions of such a statement skip their nulls.
 
 use serde_json::Value as Json;
-use sql_protocol::{ColumnType, EstimateRows, Table};
+use sql_protocol::{ColumnType, EstimateRows, RowEstimate, Table};
 
 use super::rows::RowSet;
 use super::step::{aggregate_name, column_names, is_stream, keeps_rows, kind, list, text};
 use super::{ScanPlan, TableScan};
+use crate::settings::{SKIP_NULLS_FROM_SHARE, SWAP_JOIN};
+use crate::statement::Assignment;
 
 /// The right side must have this many times the rows of the left one.
 const RATIO_MIN: u64 = 4;
 /// A hash table of so many rows takes only a few milliseconds to build.
 const FEW_ROWS: u64 = 5000;
+/// A row of the hash table is copied for each of its matches, but a row of the other side is not. With longer texts on
+/// the left, those copies can cost far more than the swap saves.
+const ROW_BYTES_MAX: u64 = 1024;
+/// One null in a block exceeds this share. With 0, ClickHouse would also filter the blocks that have none.
+const SHARE_OF_ONE_NULL: &str = "0.000000001";
 
 /// The aggregates whose results do not depend on the order of the rows, apart from the last digits of floats.
 const UNORDERED_AGGREGATES: [&str; 16] = [
@@ -47,8 +60,8 @@ pub(super) struct ScannedRows {
     pub table_id: u32,
     pub rows: RowSet,
     column_count: u64,
-    /// Whether it reads a string field, whose values may have any length.
-    reads_text: bool,
+    /// The string fields that it reads, whose values may have any length.
+    text_columns: Vec<u32>,
 }
 
 impl ScannedRows {
@@ -59,7 +72,7 @@ impl ScannedRows {
             table_id: table.id,
             rows: scan.rows.clone(),
             column_count: scan.columns.len() as u64,
-            reads_text: scan.columns.iter().any(is_text),
+            text_columns: scan.columns.iter().copied().filter(is_text).collect(),
         }
     }
 }
@@ -69,6 +82,7 @@ impl ScannedRows {
 pub(super) struct JoinSides {
     left: ScannedRows,
     right: ScannedRows,
+    keeps_unmatched_right_rows: bool,
 }
 
 impl JoinSides {
@@ -83,15 +97,25 @@ impl JoinSides {
             && text(join, "Clauses").starts_with("[(");
         let is_known =
             leads_to_scan(left_step, adds_no_rows) && leads_to_scan(right_step, only_filters);
-        (is_plain && is_known).then_some(Self { left, right })
+
+        (is_plain && is_known).then_some(Self {
+            left,
+            right,
+            keeps_unmatched_right_rows: matches!(text(join, "Type"), "RIGHT" | "FULL"),
+        })
     }
 
-    fn is_right_larger(&self, estimate: impl Fn(EstimateRows) -> Option<u64>) -> Option<bool> {
+    fn is_right_larger(
+        &self,
+        estimate: impl Fn(EstimateRows) -> Option<RowEstimate>,
+    ) -> Option<bool> {
         let count = |table_id: u32, rows: RowSet| {
-            estimate(EstimateRows {
+            let request = EstimateRows {
                 table_id,
                 ranges: rows.into_ranges(),
-            })
+                text_columns: Vec::new(),
+            };
+            estimate(request).map(|estimate| estimate.rows)
         };
         let right = count(self.right.table_id, self.right.rows.clone())?;
         if right <= FEW_ROWS {
@@ -102,22 +126,47 @@ impl JoinSides {
         let left = count(self.left.table_id, self.left.rows.without_tags())?;
         // For the same reason, a condition on tags may leave any part of the right side. So may one that only chDB applies.
         let is_right_known = !self.right.rows.is_widened && !self.right.rows.depends_on_tags();
-        let is_left_narrow = !self.left.reads_text
+        let is_left_narrow = self.left.text_columns.is_empty()
             && left * self.left.column_count <= right * self.right.column_count;
 
         let is_safe = left <= FEW_ROWS || (is_right_known && is_left_narrow);
         Some(is_safe && left <= right / RATIO_MIN)
     }
+
+    fn are_left_texts_short(&self, estimate: impl Fn(EstimateRows) -> Option<RowEstimate>) -> bool {
+        if self.left.text_columns.is_empty() {
+            return true;
+        }
+
+        let request = EstimateRows {
+            table_id: self.left.table_id,
+            ranges: self.left.rows.clone().into_ranges(),
+            text_columns: self.left.text_columns.clone(),
+        };
+        estimate(request).is_some_and(|estimate| estimate.row_bytes <= ROW_BYTES_MAX)
+    }
 }
 
 impl ScanPlan {
-    /// Returns true if the statement has one join, and should swap its sides. `estimate` asks the node.
+    /// The settings that swap the sides of the statement's only join, or `None` if the written order should stay.
+    /// `estimate` asks the node.
     #[must_use]
-    pub fn should_swap_join(&self, estimate: impl Fn(EstimateRows) -> Option<u64>) -> bool {
-        match &self.joins[..] {
-            [Some(sides)] => sides.is_right_larger(estimate) == Some(true),
-            _ => false,
+    pub fn swap_settings(
+        &self,
+        estimate: impl Fn(EstimateRows) -> Option<RowEstimate>,
+    ) -> Option<Vec<Assignment>> {
+        let [Some(sides)] = &self.joins[..] else {
+            return None;
+        };
+        if !sides.is_right_larger(&estimate)? || !sides.are_left_texts_short(&estimate) {
+            return None;
         }
+
+        let mut settings = vec![Assignment::new(SWAP_JOIN, "true")];
+        if sides.keeps_unmatched_right_rows {
+            settings.push(Assignment::new(SKIP_NULLS_FROM_SHARE, SHARE_OF_ONE_NULL));
+        }
+        Some(settings)
     }
 }
 

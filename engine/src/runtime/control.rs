@@ -9,7 +9,8 @@ use std::{collections::HashMap, thread};
 
 use parking_lot::Mutex;
 use sql_protocol::{
-    Done, EngineError, EngineMessage, EstimateRows, Event, NodeMessage, OpenScan, Request, Run,
+    Done, EngineError, EngineMessage, EstimateRows, Event, NodeMessage, OpenScan, Request,
+    RowEstimate, Run,
 };
 
 use super::process;
@@ -20,7 +21,7 @@ pub struct Control {
     sending: Mutex<()>,
     pending: Mutex<PendingScans>,
     /// Only the thread that plans a statement asks for estimates, one at a time.
-    estimate_waiter: Mutex<Option<Sender<u64>>>,
+    estimate_waiter: Mutex<Option<Sender<RowEstimate>>>,
 }
 
 #[derive(Default)]
@@ -71,9 +72,9 @@ impl Control {
                 let waiter = self.pending.lock().waiters.remove(&opened.scan_id);
                 waiter.is_some_and(|waiter| waiter.send(socket).is_ok())
             }
-            (Some(Request::RowEstimate(rows)), _) => {
+            (Some(Request::RowEstimate(estimate)), _) => {
                 let waiter = self.estimate_waiter.lock().take();
-                waiter.is_some_and(|waiter| waiter.send(rows).is_ok())
+                waiter.is_some_and(|waiter| waiter.send(estimate).is_ok())
             }
             _ => false,
         };
@@ -109,11 +110,11 @@ impl Control {
     }
 
     /// Sends the request, and waits for the node's estimate.
-    pub fn estimate_rows(&self, request: EstimateRows) -> io::Result<u64> {
-        let (waiter, rows) = mpsc::channel();
+    pub fn estimate_rows(&self, request: EstimateRows) -> io::Result<RowEstimate> {
+        let (waiter, estimate) = mpsc::channel();
         *self.estimate_waiter.lock() = Some(waiter);
         self.send(Event::EstimateRows(request));
-        rows.recv().map_err(io::Error::other)
+        estimate.recv().map_err(io::Error::other)
     }
 
     /// Gives the request an id, sends it, and waits for the socket that carries the rows.

@@ -12,9 +12,9 @@ use hyperbytedb_engine::parameters;
 use hyperbytedb_engine::pushdown::{Planner, ScanPlan, table_filters};
 use hyperbytedb_engine::rewrite::{self, Analyzer, Circumstances, Corrections, Rewritten};
 use hyperbytedb_engine::settings::{
-    SWAP_JOIN, counts_rows, fixes_join_order, limits_result, prevents_planning,
+    counts_rows, fixes_join_order, limits_result, prevents_planning,
 };
-use hyperbytedb_engine::statement::{Assignment, Statement, lists_databases};
+use hyperbytedb_engine::statement::{Statement, lists_databases};
 use sql_protocol::{Done, EngineError, Run, Start};
 use sql_syntax::{StatementParts, quote_string};
 
@@ -37,10 +37,21 @@ enum Attempt {
     Finished {
         rows: u64,
     },
-    /// chDB asked for a column that its plan had not shown, and no output has been sent.
-    MissedColumn(EngineError),
+    /// The statement may succeed with less planning, and no output has been sent.
+    Misplanned(EngineError, Planning),
     /// One of these corrections may have caused a type error, and no output has been sent.
     TypeError(EngineError, Corrections),
+}
+
+/// How much an attempt relies on the statement's plan.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Planning {
+    Full,
+    /// For a statement that has failed with a swapped join. The swap may have cost too much memory, because the node's
+    /// estimates miss single long texts and computed values. It may also have given a function other rows.
+    WithoutSwap,
+    /// For a statement in which chDB has asked for a column that its plan had not shown.
+    Off,
 }
 
 impl Executor {
@@ -99,14 +110,25 @@ impl Executor {
 
         match attempt {
             Attempt::Finished { rows } => Ok(rows),
-            Attempt::MissedColumn(error) | Attempt::TypeError(error, _) => Err(error),
+            Attempt::Misplanned(error, _) | Attempt::TypeError(error, _) => Err(error),
         }
     }
 
     fn attempt(&mut self, run: &Run, dropped: &Corrections) -> Result<Attempt, EngineError> {
-        match self.attempt_once(run, dropped, true)? {
-            Attempt::MissedColumn(_) => self.attempt_once(run, dropped, false),
-            other => Ok(other),
+        let (first_error, planning) = match self.attempt_once(run, dropped, Planning::Full)? {
+            Attempt::Misplanned(error, planning) => (error, planning),
+            other => return Ok(other),
+        };
+
+        match self.attempt_once(run, dropped, planning) {
+            // The written order is likely to be too large, which must not hide a mistake in the statement.
+            Err(error)
+                if planning == Planning::WithoutSwap
+                    && error.code == code::MEMORY_LIMIT_EXCEEDED =>
+            {
+                Err(first_error)
+            }
+            other => other,
         }
     }
 
@@ -144,7 +166,7 @@ impl Executor {
         &mut self,
         run: &Run,
         dropped: &Corrections,
-        may_plan: bool,
+        planning: Planning,
     ) -> Result<Attempt, EngineError> {
         let is_checked = !self.start.skip_statement_checks;
         let mut connection = self.connect(run)?;
@@ -166,7 +188,7 @@ impl Executor {
         configure(&mut connection, &statement, run, dropped)?;
 
         let rewritten = self.rewrite(&connection, &statement, run, dropped, false)?;
-        self.plan_and_run(connection, statement, rewritten, run, may_plan)
+        self.plan_and_run(connection, statement, rewritten, run, planning)
     }
 
     fn plan_and_run(
@@ -175,7 +197,7 @@ impl Executor {
         statement: Statement<'_>,
         Rewritten { text, corrections }: Rewritten,
         run: &Run,
-        may_plan: bool,
+        planning: Planning,
     ) -> Result<Attempt, EngineError> {
         let rewritten = match self.checked(&connection, &statement, text) {
             Err(error) if error::is_type_error(&error) => {
@@ -190,7 +212,7 @@ impl Executor {
         };
 
         let planned_at = current_second();
-        let (plan, merging) = may_plan
+        let (plan, merging) = (planning != Planning::Off)
             .then(|| self.plan(&connection, &statement, run))
             .flatten()
             .unwrap_or_default();
@@ -211,7 +233,8 @@ impl Executor {
         connection
             .set((statement.settings.iter()).filter(|setting| limits_result(&setting.name)))?;
 
-        self.order_join(&connection, &statement, &plan)?;
+        let is_swapped =
+            planning == Planning::Full && self.order_join(&connection, &statement, &plan)?;
 
         let planned_tables: Vec<u32> = plan.tables.keys().copied().collect();
         self.scans.allow(plan, planned_at);
@@ -224,7 +247,8 @@ impl Executor {
             }
         }
         let sql = statement.with_output_clause(&output::clause(&run.format));
-        let execute = || output::forward(&self.control, move || connection.execute(&sql));
+        let execute =
+            || output::forward(&self.control, is_swapped, move || connection.execute(&sql));
         let (result, bytes) = spill::watch(&self.control, &self.start, execute)
             .flatten()
             .map_err(|error| system_error("forward the result", error))?;
@@ -238,7 +262,9 @@ impl Executor {
             Err(error) => error,
         };
         if bytes == 0 && error.code == code::THERE_IS_NO_COLUMN && !planned_tables.is_empty() {
-            Ok(Attempt::MissedColumn(error))
+            Ok(Attempt::Misplanned(error, Planning::Off))
+        } else if bytes == 0 && is_swapped && error.code != code::TIMEOUT_EXCEEDED {
+            Ok(Attempt::Misplanned(error, Planning::WithoutSwap))
         } else if bytes == 0 && error::is_type_error(&error) {
             Ok(Attempt::TypeError(error, corrections))
         } else {
@@ -264,19 +290,23 @@ impl Executor {
         rewrite::rewrite(statement, &circumstances, &self.runner(connection))
     }
 
-    /// Lets the statement's join keep its left side in memory, if that is the smaller one.
+    /// Lets the statement's join keep its left side in memory, if that is the smaller one. Returns true if it does.
     fn order_join(
         &self,
         connection: &Connection,
         statement: &Statement<'_>,
         plan: &ScanPlan,
-    ) -> Result<(), EngineError> {
-        if statement.setting_names().any(fixes_join_order)
-            || !plan.should_swap_join(|request| self.control.estimate_rows(request).ok())
-        {
-            return Ok(());
+    ) -> Result<bool, EngineError> {
+        if statement.setting_names().any(fixes_join_order) {
+            return Ok(false);
         }
-        connection.set([Assignment::new(SWAP_JOIN, "true")].iter())
+        let Some(settings) = plan.swap_settings(|request| self.control.estimate_rows(request).ok())
+        else {
+            return Ok(false);
+        };
+
+        connection.set(settings.iter())?;
+        Ok(true)
     }
 
     fn widen_means(

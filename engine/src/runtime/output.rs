@@ -18,6 +18,8 @@ use super::process;
 
 const FIFO: &str = "result";
 const FRAME_BYTES_MAX: usize = 256 << 10;
+/// The node delays as much of a result anyway, so the client waits no longer.
+const DELAYED_BYTES_MAX: usize = 1 << 20;
 
 pub fn create_fifo() -> io::Result<()> {
     Ok(rustix::fs::mkfifoat(CWD, FIFO, Mode::RUSR | Mode::WUSR)?)
@@ -28,9 +30,16 @@ pub fn clause(format: &str) -> String {
     format!("INTO OUTFILE '{FIFO}' APPEND FORMAT {format}")
 }
 
-/// Forwards what is written to the FIFO while `statement` runs, and returns its result and the number of bytes.
+/// Forwards what is written to the FIFO while `statement` runs, and returns its result and the number of bytes sent.
 /// `statement` must close its connection, which may hold the FIFO open after an error.
-pub fn forward<T>(control: &Control, statement: impl FnOnce() -> T) -> io::Result<(T, usize)> {
+///
+/// If the statement `may_be_repeated`, the start of its output is delayed, and is dropped if the statement fails. chDB
+/// writes the header of a result even before it has a row.
+pub fn forward<T, E>(
+    control: &Control,
+    may_be_repeated: bool,
+    statement: impl FnOnce() -> Result<T, E>,
+) -> io::Result<(Result<T, E>, usize)> {
     let flags = OFlags::RDONLY | OFlags::NONBLOCK | OFlags::CLOEXEC;
     let reader = File::from(rustix::fs::open(FIFO, flags, Mode::empty())?);
     // This keeps the reader from seeing the end before chDB has opened the FIFO, which it may never do.
@@ -47,25 +56,48 @@ pub fn forward<T>(control: &Control, statement: impl FnOnce() -> T) -> io::Resul
 
     thread::scope(|scope| {
         let forwarder = thread::Builder::new().name("output".into());
-        let forwarder = forwarder.spawn_scoped(scope, || copy(reader, control))?;
+        let forwarder = forwarder.spawn_scoped(scope, || copy(reader, control, may_be_repeated))?;
         let result = statement();
         drop(writer);
-        let bytes = forwarder
+
+        let mut output = forwarder
             .join()
             .map_err(|_| io::Error::other("the thread panicked"))?;
-        Ok((result, bytes))
+        if result.is_ok() {
+            output.send_pending(control);
+        }
+        Ok((result, output.sent_bytes))
     })
 }
 
-fn copy(mut reader: File, control: &Control) -> usize {
+#[derive(Default)]
+struct Output {
+    sent_bytes: usize,
+    pending: Vec<u8>,
+}
+
+impl Output {
+    fn send_pending(&mut self, control: &Control) {
+        let pending = Bytes::from(std::mem::take(&mut self.pending));
+        for frame in pending.chunks(FRAME_BYTES_MAX) {
+            control.send(Event::Output(pending.slice_ref(frame)));
+        }
+        self.sent_bytes += pending.len();
+    }
+}
+
+fn copy(mut reader: File, control: &Control, mut is_delayed: bool) -> Output {
     let mut buffer = vec![0; FRAME_BYTES_MAX];
-    let mut total = 0;
+    let mut output = Output::default();
     loop {
         match reader.read(&mut buffer) {
-            Ok(0) => return total,
+            Ok(0) => return output,
             Ok(length) => {
-                control.send(Event::Output(Bytes::copy_from_slice(&buffer[..length])));
-                total += length;
+                output.pending.extend_from_slice(&buffer[..length]);
+                is_delayed &= output.pending.len() < DELAYED_BYTES_MAX;
+                if !is_delayed {
+                    output.send_pending(control);
+                }
             }
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             Err(error) => process::abort(&format!("cannot read the result: {error}")),

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use sql_protocol::{
     CatalogChanges, Done, EngineError, EngineMessage, Event, NodeMessage, OpenScan,
-    PROTOCOL_VERSION, Request, Run, ScanOpened, Start, Table,
+    PROTOCOL_VERSION, Request, RowEstimate, Run, ScanOpened, Start, Table,
 };
 use tempfile::TempDir;
 
@@ -199,7 +199,10 @@ impl Node {
                     }
                     Event::EstimateRows(request) => {
                         let rows = self.rows[&request.table_id].len();
-                        self.send(Request::RowEstimate(rows as u64));
+                        self.send(Request::RowEstimate(RowEstimate {
+                            rows: rows as u64,
+                            row_bytes: 0,
+                        }));
                     }
                     Event::Done(done) => break answer.done = done,
                 }

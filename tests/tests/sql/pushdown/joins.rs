@@ -174,6 +174,7 @@ const ORDERS: &[(&str, bool)] = &[
     ("SELECT count() FROM $J JOIN alarm AS c ON c.time = b.time", false),
     ("SELECT count() FROM $J WHERE b.n < (SELECT count() FROM cpu AS a JOIN alarm AS b ON $K)", false),
     ("SELECT count() FROM $J SETTINGS query_plan_join_swap_table = false", false),
+    ("SELECT count() FROM $J SETTINGS short_circuit_function_evaluation_for_nulls_threshold = 1", false),
     ("SELECT count() FROM $J SETTINGS max_rows_in_join = 100000", false),
 ];
 
@@ -195,6 +196,39 @@ fn join_is_swapped_only_if_its_right_side_is_larger_and_nothing_sees_the_order()
         }
     }
     assert!(unexpected.is_empty(), "{unexpected:#?}");
+}
+
+#[test]
+fn function_that_would_overflow_in_1970_skips_the_unmatched_rows_of_a_right_or_full_join() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    let line = |name: &str, second: i64| format!("{name} v=1 {}\n", (PANEL_DAY + second) * SECOND);
+    sql.write(&line("alarm", 7));
+    sql.write(
+        &(0..6000)
+            .map(|second| line("cpu", second))
+            .collect::<String>(),
+    );
+
+    let midnight = PANEL_DAY - 3600;
+    for join in ["RIGHT JOIN", "FULL JOIN"] {
+        for form in [
+            "SELECT max($F) FROM $J",
+            "SELECT $F AS day FROM $J WHERE day > 0 OR b.v > 1",
+        ] {
+            let statement = form
+                .replace(
+                    "$F",
+                    "toUnixTimestamp(toStartOfDay(a.time, 'Europe/Berlin'))",
+                )
+                .replace(
+                    "$J",
+                    &format!("alarm AS a {join} cpu AS b ON a.time = b.time"),
+                );
+            assert!(is_swapped(&sql, &statement), "{statement}");
+            assert_eq!(sql.value(&statement), json!(midnight), "{statement}");
+        }
+    }
 }
 
 #[test]
@@ -225,6 +259,80 @@ fn left_side_of_many_rows_is_kept_in_memory_only_if_it_is_surely_the_smaller_one
         );
         assert_eq!(is_swapped(&sql, &statement), expected, "{statement}");
     }
+}
+
+/// Writes one point of `info` with a short and a long text, and 20,000 points of `cpu` for the same host.
+fn write_one_host(sql: &SqlClient) {
+    let long = "x".repeat(20_000);
+    sql.write(&format!("info,host=a short=\"x\",long=\"{long}\" 0"));
+
+    let lines: String = (0..20_000)
+        .map(|time| format!("cpu,host=a v=1 {time}\n"))
+        .collect();
+    sql.write(&lines);
+}
+
+#[test]
+fn left_side_of_few_rows_is_not_kept_in_memory_if_it_reads_long_texts() {
+    let sandbox = Sandbox::new();
+    let (node, sql) = start_with_database(&sandbox);
+    write_one_host(&sql);
+
+    let swaps = || {
+        ["short", "long"].map(|field| {
+            let statement =
+                format!("SELECT sum(length({field}) * v) FROM info JOIN cpu USING (host)");
+            is_swapped(&sql, &statement)
+        })
+    };
+    assert_eq!(swaps(), [true, false]);
+
+    compact(&node);
+    assert_eq!(swaps(), [true, false]);
+}
+
+#[test]
+fn swapped_join_that_runs_out_of_memory_is_answered_in_the_written_order() {
+    let sandbox = Sandbox::new().with("sql", "memory_max_mb", "128");
+    let (_node, sql) = start_with_database(&sandbox);
+    write_one_host(&sql);
+    let statement = "SELECT sum(length(text) * v) FROM (SELECT host, max(repeat(short, 50000)) AS text FROM info GROUP BY host) AS a \
+         JOIN cpu USING (host)";
+
+    let forced = format!("{statement} SETTINGS query_plan_join_swap_table = true");
+    assert!(sql.error(&forced, 400).contains("ran out of memory"));
+
+    assert!(is_swapped(&sql, statement));
+    assert_eq!(sql.value(statement), json!(50_000 * 20_000));
+}
+
+#[test]
+fn mistake_in_a_swapped_join_is_reported_although_the_written_order_runs_out_of_memory() {
+    let sandbox = Sandbox::new().with("sql", "memory_max_mb", "128");
+    let (_node, sql) = start_with_database(&sandbox);
+    write_one_host(&sql);
+    let statement = "SELECT sum(intDiv(length(text), length(short) - 1)) FROM info \
+         JOIN (SELECT host, repeat(toString(v), 20000) AS text FROM cpu) AS b USING (host) SETTINGS max_block_size = 100";
+
+    let as_written = format!("{statement}, query_plan_join_swap_table = false");
+    assert!(sql.error(&as_written, 400).contains("ran out of memory"));
+
+    let error = sql.error(statement, 400);
+    assert!(error.contains("Division by zero"), "{error}");
+}
+
+#[test]
+fn swapped_join_returns_each_row_once_if_its_result_is_too_large_to_delay() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    write_one_host(&sql);
+    let statement = "SELECT cpu.time, repeat(short, 100) FROM info JOIN cpu USING (host)";
+    assert!(is_swapped(&sql, statement));
+
+    let pushed = sql.send(statement);
+    let plain = sql.with("pushdown", "false").send(statement);
+    assert!(pushed.text().len() > 2 << 20);
+    assert!(result(&pushed) == result(&plain));
 }
 
 #[test]

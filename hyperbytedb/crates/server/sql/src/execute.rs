@@ -200,9 +200,9 @@ impl Execution<'_> {
             {
                 Event::OpenScan(request) => self.start_scan(scope, &request, &mut source)?,
                 Event::EstimateRows(request) => {
-                    let rows = source.estimate_rows(request, self.context)?;
+                    let estimate = source.estimate_rows(request, self.context)?;
                     self.process
-                        .send(Request::RowEstimate(rows), None)
+                        .send(Request::RowEstimate(estimate), None)
                         .map_err(|error| self.socket_error(&error))?;
                 }
                 Event::Output(bytes) => output(&bytes)?,

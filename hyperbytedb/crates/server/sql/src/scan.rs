@@ -14,7 +14,7 @@ use auth::Identity;
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::read::{TableColumn, aggregate_table, scan_table};
-use sql_protocol::{EstimateRows, OpenScan};
+use sql_protocol::{EstimateRows, OpenScan, RowEstimate};
 use storage::{Engine, ReadView, TimeSpan};
 
 use self::request::ScanRequest;
@@ -71,29 +71,46 @@ impl<'a> ScanSource<'a> {
     /// Estimates the number of rows as if each file had them spread evenly over its time and its series.
     ///
     /// # Errors
-    /// As [`Self::open`], and when the statement is cancelled.
+    /// As [`Self::open`], and when a file is missing or corrupt, or the statement is cancelled.
     pub fn estimate_rows(
         &mut self,
-        EstimateRows { table_id, ranges }: EstimateRows,
-        context: &QueryContext,
-    ) -> Result<u64, SqlError> {
-        let scan_of_times = OpenScan {
+        EstimateRows {
             table_id,
-            columns: vec![0],
+            ranges,
+            text_columns,
+        }: EstimateRows,
+        context: &QueryContext,
+    ) -> Result<RowEstimate, SqlError> {
+        let scan_of_times_and_texts = OpenScan {
+            table_id,
+            columns: [vec![0], text_columns].concat(),
             ranges,
             ..OpenScan::default()
         };
-        let TableScan { view, request } = self.open(&scan_of_times, 1)?;
+        let TableScan { view, request } = self.open(&scan_of_times_and_texts, 1)?;
+        let column_ids: Vec<_> = request
+            .columns
+            .iter()
+            .filter_map(|column| match column {
+                TableColumn::Field(field) => view.find_column(&field.name, field.field_type),
+                TableColumn::Time | TableColumn::Tag(_) => None,
+            })
+            .collect();
 
-        let mut rows = 0;
+        let mut estimate = RowEstimate::default();
         for range in &request.ranges {
             let mut part = view.within(range.time);
             if let Some(filter) = &range.series {
                 part.select(context.select_series(&view.table, filter)?);
             }
-            rows += part.prorate_slice_rows(range.time);
+
+            let row_bytes = part
+                .row_bytes(range.time, &column_ids)
+                .map_err(QueryError::from)?;
+            estimate.row_bytes = estimate.row_bytes.max(row_bytes);
+            estimate.rows += part.prorate_slice_rows(range.time);
         }
-        Ok(rows)
+        Ok(estimate)
     }
 
     fn view(&mut self, visible: &VisibleTable) -> Result<Arc<ReadView>, SqlError> {
