@@ -43,7 +43,7 @@ pub(crate) struct ConditionState {
 
 impl ConditionState {
     /// The state after a point that is tested by itself. It lasts as long as the value of that point.
-    pub fn of_point(is_met: bool) -> Self {
+    pub fn after_point(is_met: bool) -> Self {
         Self {
             is_met,
             end: i64::MAX,
@@ -82,7 +82,7 @@ impl SeriesFollower {
         Self {
             hold,
             held: None,
-            condition: ConditionState::of_point(true),
+            condition: ConditionState::after_point(true),
             counted_until: i64::MIN,
             uncounted_reading: None,
             reading: None,
@@ -133,7 +133,7 @@ impl SeriesFollower {
             if self.hold.is_some() {
                 self.count_held_value(time)?;
                 if self.offer_point(point) {
-                    self.condition = ConditionState::of_point(meets_condition);
+                    self.condition = ConditionState::after_point(meets_condition);
                 }
             }
         }

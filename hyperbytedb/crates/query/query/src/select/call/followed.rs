@@ -347,7 +347,7 @@ impl<'a> TablePass<'a> {
                 let state = match held_state {
                     Some(state) => state,
                     None => {
-                        ConditionState::of_point(self.earlier_point_matches(block, point.time)?)
+                        ConditionState::after_point(self.earlier_point_matches(block, point.time)?)
                     }
                 };
                 follower.set_earlier_point(point, state);

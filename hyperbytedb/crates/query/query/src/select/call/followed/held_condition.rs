@@ -106,7 +106,7 @@ impl HeldCondition {
         block: &Block,
         condition: Option<&PointCondition>,
     ) -> Result<Vec<ConditionState>, QueryError> {
-        let mut states = vec![ConditionState::of_point(true); block.len()];
+        let mut states = vec![ConditionState::after_point(true); block.len()];
         let mut held_columns = Vec::new();
         for field in &mut self.fields {
             held_columns.push((
