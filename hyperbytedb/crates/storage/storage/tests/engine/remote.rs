@@ -16,6 +16,7 @@ use crate::common::{
     visible_values, wait_until, write,
 };
 use crate::digests_after_deletes::digested_values;
+use crate::steps::{run_step, step_with};
 
 const DAY: i64 = 86_400_000_000_000;
 
@@ -193,6 +194,42 @@ fn open_with_evicted_files(
     }
     engine.evict_local_files(0, &|_| true, &|_| true).unwrap();
     (engine, bucket)
+}
+
+#[test]
+fn correction_of_distant_points_downloads_no_file_between_them() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, bucket) = open_with_evicted_files(directory.path(), |engine| {
+        for day in 0..8 {
+            write(
+                engine,
+                batch("m", &[("a", day * DAY, &[("v", float(85.0))])]),
+            );
+            engine.flush().unwrap();
+        }
+    });
+    let corrected_days = [0, 3, 7];
+    let step = step_with(&corrected_days.map(|day| ("a", day * DAY, "v", "85", "20")));
+
+    let objects: Vec<PathBuf> = list_files_recursively(&bucket.directory)
+        .into_iter()
+        .filter(|path| path.parent() == Some(&bucket.directory))
+        .collect();
+    assert_eq!(objects.len(), 8);
+    let needed_bytes: u64 = corrected_days
+        .iter()
+        .map(|day| objects[*day as usize].metadata().unwrap().len())
+        .sum();
+    bucket.bytes_read.store(0, Ordering::Relaxed);
+
+    run_step(&engine, &step).unwrap();
+
+    assert_eq!(bucket.bytes_read.load(Ordering::Relaxed), needed_bytes);
+    let values: Vec<Value> = visible_values(&engine, "m").into_values().collect();
+    assert_eq!(
+        values,
+        [20.0, 85.0, 85.0, 20.0, 85.0, 85.0, 85.0, 20.0].map(float)
+    );
 }
 
 #[test]
