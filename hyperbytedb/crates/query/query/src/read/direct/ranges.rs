@@ -38,20 +38,17 @@ struct ScanRange {
     max_rows: u64,
 }
 
-/// Where the ranges of a scan get their views.
-enum RangeSource {
-    /// Each range reads the table as it is then, so that a long export does not keep old files and runs alive.
-    Current(ViewSource),
-    /// All ranges read the view of the whole scan, as they would if it had not been split.
-    Snapshot {
-        view: Arc<ReadView>,
-        fully_filtered: bool,
-    },
+/// The view of a whole aggregate, which its ranges read as they would if it had not been split.
+struct SharedView {
+    view: Arc<ReadView>,
+    fully_filtered: bool,
 }
 
 /// Reads a scan range by range.
 struct RangeReader {
-    source: RangeSource,
+    views: ViewSource,
+    /// Without it, each range reads the table as it is then, so that a long export does not keep old files and runs alive.
+    shared_view: Option<SharedView>,
     scan: Scan,
     /// The maximum number of threads.
     threads: usize,
@@ -234,16 +231,17 @@ impl RangeReader {
             },
         };
 
-        let source = match scan.output {
-            ScanOutput::Rows { .. } => RangeSource::Current(views.clone()),
-            ScanOutput::Aggregates { .. } => RangeSource::Snapshot {
+        let shared_view = match scan.output {
+            ScanOutput::Rows { .. } => None,
+            ScanOutput::Aggregates { .. } => Some(SharedView {
                 view: all_units.view.clone(),
                 fully_filtered: !all_units.has_filter(),
-            },
+            }),
         };
 
         let reader = Self {
-            source,
+            views: views.clone(),
+            shared_view,
             scan: scan.clone(),
             threads,
             context: context.clone(),
@@ -262,6 +260,13 @@ impl RangeReader {
         let Some(limit) = self.remaining_limit(range) else {
             return Ok(());
         };
+
+        // The view would lack the series that a delete has emptied, but still have the deleted points of the others.
+        // A group's results would then belong to no state of the table.
+        if self.has_shared_view_lost_series(range) {
+            self.shared_view = None;
+        }
+
         let scan = Scan {
             time: range.time,
             ..self.scan.clone()
@@ -290,25 +295,32 @@ impl RangeReader {
         &self.members[self.offsets[range.groups.start]..self.offsets[range.groups.end]]
     }
 
+    fn has_shared_view_lost_series(&self, range: &ScanRange) -> bool {
+        self.shared_view.as_ref().is_some_and(|shared| {
+            let table = &shared.view.table;
+            table.with_series(|index| self.members(range).iter().any(|id| !index.is_live(*id)))
+        })
+    }
+
     /// Lists the units of a range; `None` if the measurement no longer exists.
     fn open_units(&self, scan: &Scan, range: &ScanRange) -> Result<Option<ScanUnits>, QueryError> {
         let members = (!scan.dimensions.is_empty()).then(|| self.members(range).to_vec());
-        match &self.source {
-            RangeSource::Current(views) => {
-                ScanUnits::open(views, scan, members, self.threads, &self.context)
-            }
-            RangeSource::Snapshot {
-                view,
-                fully_filtered,
-            } => {
-                let mut view = ReadView::clone(view);
-                if let Some(members) = members {
-                    view.select(members.into_iter().collect());
-                }
-                ScanUnits::with_summaries(view, scan, *fully_filtered, self.threads, &self.context)
-                    .map(Some)
-            }
+        let Some(shared) = &self.shared_view else {
+            return ScanUnits::open(&self.views, scan, members, self.threads, &self.context);
+        };
+
+        let mut view = ReadView::clone(&shared.view);
+        if let Some(members) = members {
+            view.select(members.into_iter().collect());
         }
+        ScanUnits::with_summaries(
+            view,
+            scan,
+            shared.fully_filtered,
+            self.threads,
+            &self.context,
+        )
+        .map(Some)
     }
 
     /// Returns the row limit for each group of a range. The outer `None` means that the range's only group has already

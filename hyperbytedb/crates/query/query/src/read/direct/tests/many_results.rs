@@ -112,6 +112,38 @@ fn later_ranges_of_an_aggregate_do_not_see_what_has_changed_since_the_first() {
 }
 
 #[test]
+fn range_whose_series_a_delete_has_emptied_sees_that_delete_in_its_other_series_too() {
+    let rng = &mut SeededRng::new(1);
+    let mut table = table_with_points(4, 1, rng);
+    let first_minute = TimeSpan::new(FIRST_TIME, FIRST_TIME + MINUTE);
+    table.delete(Some(2), TimeSpan::new(i64::MIN, first_minute.first - 1));
+    table.delete(Some(2), TimeSpan::new(first_minute.last + 1, i64::MAX));
+    table.compact();
+    assert!(is_read_in_ranges(&table, &sums_by("host")));
+
+    let start = |table: &LiveTable, filter| {
+        let question = Question {
+            filter,
+            ..sums_by("host")
+        };
+        let batches = table.reader.scan(&question.scan(table), &table.context());
+        batches.unwrap().map(|batch| batch.unwrap().num_rows())
+    };
+    let count_rows = |table: &LiveTable, host| start(table, Filter::Host(host)).sum::<usize>();
+    let first_range_rows = count_rows(&table, 0) + count_rows(&table, 1);
+
+    let mut batch_rows = start(&table, Filter::None);
+    let first_batch_rows = batch_rows.next().unwrap();
+    table.delete(None, first_minute);
+    table.engine.await_deletes();
+
+    assert_eq!(
+        first_batch_rows + batch_rows.sum::<usize>(),
+        first_range_rows + count_rows(&table, 3)
+    );
+}
+
+#[test]
 fn aggregate_by_a_later_tag_is_not_split_if_its_ranges_would_share_their_pages() {
     let table = table_with_points(30, 7, &mut SeededRng::new(1));
     assert!(is_read_in_ranges(&table, &sums_by("site")));
