@@ -155,9 +155,10 @@ pub struct EstimateRows {
     pub table_id: u32,
     #[prost(message, repeated, tag = "2")]
     pub ranges: Vec<ScanRange>,
-    /// The string fields that count towards [`RowEstimate::row_bytes`]. For these, the node reads the files' footers.
+    /// The columns that count towards [`RowEstimate::row_bytes`]. For string fields, the node reads the footers of its
+    /// local files.
     #[prost(uint32, repeated, tag = "3")]
-    pub text_columns: Vec<u32>,
+    pub columns: Vec<u32>,
 }
 
 /// Answers [`EstimateRows`].
@@ -165,7 +166,8 @@ pub struct EstimateRows {
 pub struct RowEstimate {
     #[prost(uint64, tag = "1")]
     pub rows: u64,
-    /// The mean size of a row with the requested texts, in the part of the table where they are longest.
+    /// The size of a row with the requested columns. A tag counts with its longest value, and string fields with their
+    /// mean length in the part of the table where they are longest.
     #[prost(uint64, tag = "2")]
     pub row_bytes: u64,
 }

@@ -6,7 +6,7 @@
 
 use serde_json::Value as Json;
 
-use super::step::{Columns, column_names, list, text};
+use super::step::{Columns, column_names, join_keys, list, text};
 use super::value::Value;
 
 /// If `join` is an `ASOF` join that returns no right row without a match, returns the pairs of a left and a right tag
@@ -31,7 +31,7 @@ pub(super) fn equal_tags(
         .collect()
 }
 
-/// Reads the keys from a text such as `[(a.host, a.time) = (b.host, b.time)]`, whose last pair is the inequality.
+/// The pairs of keys before the last one, which is the inequality.
 ///
 /// The name of a computed key may contain commas. The pairs therefore end before the first piece that is not the name
 /// of a column.
@@ -39,12 +39,7 @@ fn equal_keys(join: &Json) -> Option<Vec<(&str, &str)>> {
     let [left, right] = list(join, "Plans") else {
         return None;
     };
-    let clause = text(join, "Clauses")
-        .strip_prefix("[(")?
-        .strip_suffix(")]")?;
-    let [left_keys, right_keys] = clause.split(") = (").collect::<Vec<_>>()[..] else {
-        return None;
-    };
+    let (left_keys, right_keys) = join_keys(join)?;
 
     let (left_keys, _) = left_keys.rsplit_once(", ")?;
     let (right_keys, _) = right_keys.rsplit_once(", ")?;

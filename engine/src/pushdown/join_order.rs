@@ -13,11 +13,16 @@
 //! `toUnixTimestamp(toStartOfDay(a.time, 'Europe/Berlin'))` would then round the start of 1970 down, and overflow. So a
 //! second setting makes the functions of such a statement skip their nulls.
 
+use std::collections::BTreeSet;
+
 use serde_json::Value as Json;
 use sql_protocol::{ColumnType, EstimateRows, RowEstimate, Table};
 
 use super::rows::RowSet;
-use super::step::{aggregate_name, column_names, is_stream, keeps_rows, kind, list, text};
+use super::step::{
+    Columns, aggregate_name, column_names, is_stream, join_keys, keeps_rows, kind, list, text,
+};
+use super::value::Value;
 use super::{ScanPlan, TableScan};
 use crate::settings::{SKIP_NULLS_FROM_SHARE, SWAP_JOIN};
 use crate::statement::Assignment;
@@ -26,9 +31,11 @@ use crate::statement::Assignment;
 const RATIO_MIN: u64 = 4;
 /// A hash table of so many rows takes only a few milliseconds to build.
 const FEW_ROWS: u64 = 5000;
-/// A row of the hash table is copied for each of its matches, but a row of the other side is not. With longer texts on
+/// A row of the hash table is copied for each of its matches, but a row of the other side is not. With larger rows on
 /// the left, those copies can cost far more than the swap saves.
 const ROW_BYTES_MAX: u64 = 1024;
+/// If a left row matches whole series, it has very many copies. The written order then has few keys, and is not much slower.
+const ROW_BYTES_MAX_FOR_WHOLE_SERIES: u64 = 200;
 /// One null in a block exceeds this share. With 0, ClickHouse would also filter the blocks that have none.
 const SHARE_OF_ONE_NULL: &str = "0.000000001";
 
@@ -59,21 +66,32 @@ const UNORDERED_COMBINATORS: [&str; 3] = ["If", "OrNull", "Distinct"];
 pub(super) struct ScannedRows {
     pub table_id: u32,
     pub rows: RowSet,
-    column_count: u64,
-    /// The string fields that it reads, whose values may have any length.
-    text_columns: Vec<u32>,
+    columns: Vec<u32>,
+    /// Whether it reads a string field, whose values may have any length.
+    reads_text: bool,
+    /// The names that its tags have in the step that consumes it.
+    tag_names: BTreeSet<String>,
 }
 
 impl ScannedRows {
-    pub fn new(table: &Table, scan: &TableScan) -> Self {
+    pub fn new(table: &Table, scan: &TableScan, outputs: &Columns<'_, Value>) -> Self {
         let is_text =
             |&index: &u32| table.columns[index as usize].column_type() == ColumnType::String;
         Self {
             table_id: table.id,
             rows: scan.rows.clone(),
-            column_count: scan.columns.len() as u64,
-            text_columns: scan.columns.iter().copied().filter(is_text).collect(),
+            columns: scan.columns.iter().copied().collect(),
+            reads_text: scan.columns.iter().any(is_text),
+            tag_names: outputs
+                .iter()
+                .filter(|(_, value)| matches!(value, Value::Tag(_)))
+                .map(|(name, _)| (*name).to_string())
+                .collect(),
         }
+    }
+
+    fn count_values(&self, rows: u64) -> u64 {
+        rows * self.columns.len() as u64
     }
 }
 
@@ -83,6 +101,8 @@ pub(super) struct JoinSides {
     left: ScannedRows,
     right: ScannedRows,
     keeps_unmatched_right_rows: bool,
+    /// Whether all keys of the right side are tags.
+    matches_whole_series: bool,
 }
 
 impl JoinSides {
@@ -97,11 +117,17 @@ impl JoinSides {
             && text(join, "Clauses").starts_with("[(");
         let is_known =
             leads_to_scan(left_step, adds_no_rows) && leads_to_scan(right_step, only_filters);
+        let matches_whole_series = join_keys(join).is_some_and(|(_, right_keys)| {
+            right_keys
+                .split(", ")
+                .all(|key| right.tag_names.contains(key))
+        });
 
         (is_plain && is_known).then_some(Self {
             left,
             right,
             keeps_unmatched_right_rows: matches!(text(join, "Type"), "RIGHT" | "FULL"),
+            matches_whole_series,
         })
     }
 
@@ -113,7 +139,7 @@ impl JoinSides {
             let request = EstimateRows {
                 table_id,
                 ranges: rows.into_ranges(),
-                text_columns: Vec::new(),
+                columns: Vec::new(),
             };
             estimate(request).map(|estimate| estimate.rows)
         };
@@ -126,24 +152,31 @@ impl JoinSides {
         let left = count(self.left.table_id, self.left.rows.without_tags())?;
         // For the same reason, a condition on tags may leave any part of the right side. So may one that only chDB applies.
         let is_right_known = !self.right.rows.is_widened && !self.right.rows.depends_on_tags();
-        let is_left_narrow = self.left.text_columns.is_empty()
-            && left * self.left.column_count <= right * self.right.column_count;
+        let is_left_narrow =
+            !self.left.reads_text && self.left.count_values(left) <= self.right.count_values(right);
 
         let is_safe = left <= FEW_ROWS || (is_right_known && is_left_narrow);
         Some(is_safe && left <= right / RATIO_MIN)
     }
 
-    fn are_left_texts_short(&self, estimate: impl Fn(EstimateRows) -> Option<RowEstimate>) -> bool {
-        if self.left.text_columns.is_empty() {
-            return true;
+    fn are_left_rows_small(&self, estimate: impl Fn(EstimateRows) -> Option<RowEstimate>) -> bool {
+        // The node knows only the mean length of a text. The copies of a single long one could exceed the memory when
+        // rows have already been sent, and it is too late to try the written order.
+        if self.matches_whole_series && self.left.reads_text {
+            return false;
         }
 
+        let max_bytes = if self.matches_whole_series {
+            ROW_BYTES_MAX_FOR_WHOLE_SERIES
+        } else {
+            ROW_BYTES_MAX
+        };
         let request = EstimateRows {
             table_id: self.left.table_id,
             ranges: self.left.rows.clone().into_ranges(),
-            text_columns: self.left.text_columns.clone(),
+            columns: self.left.columns.clone(),
         };
-        estimate(request).is_some_and(|estimate| estimate.row_bytes <= ROW_BYTES_MAX)
+        estimate(request).is_some_and(|estimate| estimate.row_bytes <= max_bytes)
     }
 }
 
@@ -158,7 +191,7 @@ impl ScanPlan {
         let [Some(sides)] = &self.joins[..] else {
             return None;
         };
-        if !sides.is_right_larger(&estimate)? || !sides.are_left_texts_short(&estimate) {
+        if !sides.is_right_larger(&estimate)? || !sides.are_left_rows_small(&estimate) {
             return None;
         }
 

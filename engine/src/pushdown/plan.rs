@@ -298,7 +298,7 @@ impl<'p> Walker<'p> {
         let aggregation =
             table.and_then(|table| Aggregation::from_step(step, table, &flow.scan.rows));
         flow.scan.aggregations.push(aggregation);
-        self.last_scan = table.map(|table| ScannedRows::new(table, &flow.scan));
+        self.last_scan = table.map(|table| ScannedRows::new(table, &flow.scan, &flow.columns));
 
         let ranking = self.ranking(&flow, step);
         // The node can count the top rows that have a field, but not the newest such rows.

@@ -117,3 +117,15 @@ pub(super) fn text<'a>(object: &'a Json, key: &str) -> &'a str {
 pub(super) fn list<'a>(object: &'a Json, key: &str) -> &'a [Json] {
     object[key].as_array().map_or(&[], Vec::as_slice)
 }
+
+/// The left and the right keys of a join, each separated by commas, from a text such as
+/// `[(a.host, a.time) = (b.host, b.time)]`. `None` if the join has several such clauses.
+pub(super) fn join_keys(join: &Json) -> Option<(&str, &str)> {
+    let clause = text(join, "Clauses")
+        .strip_prefix("[(")?
+        .strip_suffix(")]")?;
+    match clause.split(") = (").collect::<Vec<_>>()[..] {
+        [left_keys, right_keys] => Some((left_keys, right_keys)),
+        _ => None,
+    }
+}

@@ -71,31 +71,36 @@ impl<'a> ScanSource<'a> {
     /// Estimates the number of rows as if each file had them spread evenly over its time and its series.
     ///
     /// # Errors
-    /// As [`Self::open`], and when a file is missing or corrupt, or the statement is cancelled.
+    /// As [`Self::open`], and when the statement is cancelled.
     pub fn estimate_rows(
         &mut self,
         EstimateRows {
             table_id,
             ranges,
-            text_columns,
+            columns,
         }: EstimateRows,
         context: &QueryContext,
     ) -> Result<RowEstimate, SqlError> {
-        let scan_of_times_and_texts = OpenScan {
+        let scan = OpenScan {
             table_id,
-            columns: [vec![0], text_columns].concat(),
+            // A scan needs a column, and the first one is the time.
+            columns: if columns.is_empty() { vec![0] } else { columns },
             ranges,
             ..OpenScan::default()
         };
-        let TableScan { view, request } = self.open(&scan_of_times_and_texts, 1)?;
-        let column_ids: Vec<_> = request
-            .columns
-            .iter()
-            .filter_map(|column| match column {
-                TableColumn::Field(field) => view.find_column(&field.name, field.field_type),
-                TableColumn::Time | TableColumn::Tag(_) => None,
-            })
-            .collect();
+        let TableScan { view, request } = self.open(&scan, 1)?;
+
+        let mut column_ids = Vec::new();
+        let mut tag_bytes = 0;
+        for column in &request.columns {
+            match column {
+                TableColumn::Time => {}
+                TableColumn::Tag(key) => tag_bytes += longest_tag_value(&view, key),
+                TableColumn::Field(field) => {
+                    column_ids.extend(view.find_column(&field.name, field.field_type));
+                }
+            }
+        }
 
         let mut estimate = RowEstimate::default();
         for range in &request.ranges {
@@ -104,9 +109,7 @@ impl<'a> ScanSource<'a> {
                 part.select(context.select_series(&view.table, filter)?);
             }
 
-            let row_bytes = part
-                .row_bytes(range.time, &column_ids)
-                .map_err(QueryError::from)?;
+            let row_bytes = tag_bytes + part.local_row_bytes(range.time, &column_ids);
             estimate.row_bytes = estimate.row_bytes.max(row_bytes);
             estimate.rows += part.prorate_slice_rows(range.time);
         }
@@ -149,6 +152,18 @@ impl<'a> ScanSource<'a> {
         self.views.push(view.clone());
         Ok(view)
     }
+}
+
+/// The length in bytes of a tag's longest value in any series of the table.
+fn longest_tag_value(view: &ReadView, key: &str) -> u64 {
+    view.table.with_series(|index| {
+        index.tag_index().values(key).map_or(0, |values| {
+            values
+                .iter()
+                .map(|(value, _)| value.len() as u64)
+                .fold(0, u64::max)
+        })
+    })
 }
 
 impl TableScan {

@@ -3,6 +3,7 @@
 use arrow_array::cast::AsArray;
 use points::{FieldType, TimeSpan};
 
+use crate::catalog::file::FileEntry;
 use crate::error::Result;
 use crate::memtable::run::SortedRun;
 use crate::parquet::density::{VALUE_BYTES, mean_values_per_row};
@@ -23,20 +24,24 @@ impl ReadView {
     /// When a file is missing or corrupt.
     pub fn row_bytes(&self, time: TimeSpan, columns: &[ColumnId]) -> Result<u64> {
         let texts = self.text_columns(columns);
-        let mut text_bytes = 0;
-        if !texts.is_empty() {
-            for file in self.files_within(time) {
-                let footer = self.data_files.footer_for_rows(file)?;
-                let projection = self.file_projection(file, &texts);
-                let lengths = projection.iter().map(|(_, name)| footer.text_bytes(name));
-                text_bytes = lengths.sum::<u64>().max(text_bytes);
-            }
-            for run in self.runs_within(time) {
-                let lengths = texts.iter().filter_map(|id| mean_length(&run.rows, *id));
-                text_bytes = lengths.sum::<u64>().max(text_bytes);
-            }
+        let mut text_bytes = self.run_text_bytes(time, &texts);
+        for file in self.files_within(time) {
+            text_bytes = self.file_text_bytes(file, &texts)?.max(text_bytes);
         }
-        Ok(KEY_BYTES + VALUE_BYTES * columns.len() as u64 + text_bytes)
+        Ok(fixed_bytes(columns) + text_bytes)
+    }
+
+    /// As [`ReadView::row_bytes`], for a plan that may never read some of the files. Evicted and corrupt files do not
+    /// count, so that nothing is downloaded, and only a read that needs such a file fails.
+    #[must_use]
+    pub fn local_row_bytes(&self, time: TimeSpan, columns: &[ColumnId]) -> u64 {
+        let texts = self.text_columns(columns);
+        let text_bytes = self
+            .files_within(time)
+            .filter(|file| !self.data_files.is_evicted(file))
+            .filter_map(|file| self.file_text_bytes(file, &texts).ok())
+            .fold(self.run_text_bytes(time, &texts), u64::max);
+        fixed_bytes(columns) + text_bytes
     }
 
     /// As [`ReadView::row_bytes`], for a reader that makes at most `dense_count` sparse columns dense.
@@ -102,6 +107,27 @@ impl ReadView {
         Ok(field_count.min(values.round() as usize))
     }
 
+    fn file_text_bytes(&self, file: &FileEntry, texts: &[ColumnId]) -> Result<u64> {
+        if texts.is_empty() {
+            return Ok(0);
+        }
+
+        let footer = self.data_files.footer_for_rows(file)?;
+        let projection = self.file_projection(file, texts);
+        let lengths = projection.iter().map(|(_, name)| footer.text_bytes(name));
+        Ok(lengths.sum())
+    }
+
+    /// The mean bytes of a row's texts in the run where they are longest.
+    fn run_text_bytes(&self, time: TimeSpan, texts: &[ColumnId]) -> u64 {
+        self.runs_within(time)
+            .map(|run| {
+                let lengths = texts.iter().filter_map(|id| mean_length(&run.rows, *id));
+                lengths.sum()
+            })
+            .fold(0, u64::max)
+    }
+
     fn text_columns(&self, columns: &[ColumnId]) -> Vec<ColumnId> {
         let is_text = |id: &ColumnId| {
             let column = self.columns.get(*id as usize);
@@ -109,6 +135,11 @@ impl ReadView {
         };
         columns.iter().copied().filter(is_text).collect()
     }
+}
+
+/// The bytes of a row without the contents of its texts.
+fn fixed_bytes(columns: &[ColumnId]) -> u64 {
+    KEY_BYTES + VALUE_BYTES * columns.len() as u64
 }
 
 fn values_per_row(rows: &Rows) -> f64 {
