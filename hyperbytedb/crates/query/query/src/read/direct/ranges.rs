@@ -5,14 +5,15 @@
 //! with very many results is split even if it would fit.
 
 mod many_results;
+mod shared_view;
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use arrow_array::RecordBatch;
 use storage::{ReadView, SeriesId, SeriesSet, TimeSpan};
 
 use self::many_results::{count_ranges, estimate_results, is_worth_splitting};
+use self::shared_view::SharedView;
 use super::aggregates::aggregate;
 use super::rows::{ROW_BYTES, read_sorted_rows, share_bytes};
 use super::units::ScanUnits;
@@ -38,12 +39,6 @@ struct ScanRange {
     max_rows: u64,
 }
 
-/// The view of a whole aggregate, which its ranges read as they would if it had not been split.
-struct SharedView {
-    view: Arc<ReadView>,
-    fully_filtered: bool,
-}
-
 /// Reads a scan range by range.
 struct RangeReader {
     views: ViewSource,
@@ -57,6 +52,8 @@ struct RangeReader {
     members: Vec<SeriesId>,
     /// Where each group begins in `members`, and where the last one ends.
     offsets: Vec<usize>,
+    /// The tag values of the last group that an aggregate has read. Empty before the first.
+    last_read_group: Vec<String>,
     /// The remaining ranges in reverse order.
     pending: Vec<ScanRange>,
     /// The batches of the current range.
@@ -83,7 +80,7 @@ pub fn read(
         }
         ScanOutput::Aggregates { .. } => (None, false),
     };
-    let new_reader = || RangeReader::new(views, scan, units, threads, context);
+    let new_reader = || RangeReader::new(views, scan, units, Vec::new(), threads, context);
     if is_large || parts_for_memory(scan, units, 1, context)? > 1 {
         let (mut reader, whole) = new_reader();
         reader.pending.push(whole);
@@ -199,11 +196,12 @@ impl Iterator for RangeReader {
 }
 
 impl RangeReader {
-    /// Returns a reader without ranges, and the range of the whole scan.
+    /// Returns a reader without ranges, and the range of all groups after `last_read_group`.
     fn new(
         views: &ViewSource,
         scan: &Scan,
         all_units: &ScanUnits,
+        last_read_group: Vec<String>,
         threads: usize,
         context: &QueryContext,
     ) -> (Self, ScanRange) {
@@ -213,9 +211,13 @@ impl RangeReader {
             offsets.push(0);
         } else {
             all_units.view.table.with_series(|index| {
-                index.visit_groups(&all_units.series, &scan.dimensions, &mut |_, ids| {
-                    members.extend(ids);
-                    offsets.push(members.len());
+                let series = &all_units.series & index.live();
+                index.visit_groups(&series, &scan.dimensions, &mut |values, ids| {
+                    let values = values.iter().map(|value| &**value);
+                    if values.gt(last_read_group.iter().map(String::as_str)) {
+                        members.extend(ids);
+                        offsets.push(members.len());
+                    }
                 });
             });
         }
@@ -247,6 +249,7 @@ impl RangeReader {
             context: context.clone(),
             members,
             offsets,
+            last_read_group,
             pending: Vec::new(),
             batches: None,
             limited_group: None,
@@ -261,10 +264,12 @@ impl RangeReader {
             return Ok(());
         };
 
-        // The view would lack the series that a delete has emptied, but still have the deleted points of the others.
-        // A group's results would then belong to no state of the table.
-        if self.has_shared_view_lost_series(range) {
-            self.shared_view = None;
+        let mut last_group = Vec::new();
+        if let Some(shared) = &self.shared_view {
+            let Some(values) = shared.last_group(self.members(range), &self.scan.dimensions) else {
+                return self.continue_in_new_view();
+            };
+            last_group = values;
         }
 
         let scan = Scan {
@@ -283,23 +288,43 @@ impl RangeReader {
             return Ok(());
         }
         match read_at_once(&scan, limit, &units, &self.context) {
-            Ok(batches) => self.batches = Some(batches),
+            Ok(batches) => {
+                self.batches = Some(batches);
+                self.last_read_group = last_group;
+            }
             Err(error @ QueryError::MemoryLimit { .. }) => self.shrink(range, &units, error)?,
             Err(error) => return Err(error),
         }
         Ok(())
     }
 
+    /// Schedules the groups that have not been read yet, with the series and the points that the table has now.
+    fn continue_in_new_view(&mut self) -> Result<(), QueryError> {
+        self.pending.clear();
+        let Some(units) =
+            ScanUnits::open(&self.views, &self.scan, None, self.threads, &self.context)?
+        else {
+            return Ok(());
+        };
+
+        let (mut reader, rest) = Self::new(
+            &self.views,
+            &self.scan,
+            &units,
+            std::mem::take(&mut self.last_read_group),
+            self.threads,
+            &self.context,
+        );
+        if !rest.groups.is_empty() && !reader.split_by_results(&rest, &units) {
+            reader.pending.push(rest);
+        }
+        *self = reader;
+        Ok(())
+    }
+
     /// The series of a range's groups.
     fn members(&self, range: &ScanRange) -> &[SeriesId] {
         &self.members[self.offsets[range.groups.start]..self.offsets[range.groups.end]]
-    }
-
-    fn has_shared_view_lost_series(&self, range: &ScanRange) -> bool {
-        self.shared_view.as_ref().is_some_and(|shared| {
-            let table = &shared.view.table;
-            table.with_series(|index| self.members(range).iter().any(|id| !index.is_live(*id)))
-        })
     }
 
     /// Lists the units of a range; `None` if the measurement no longer exists.

@@ -112,7 +112,7 @@ fn later_ranges_of_an_aggregate_do_not_see_what_has_changed_since_the_first() {
 }
 
 #[test]
-fn range_whose_series_a_delete_has_emptied_sees_that_delete_in_its_other_series_too() {
+fn range_whose_series_a_delete_has_emptied_sees_the_whole_delete_and_the_series_written_again() {
     let rng = &mut SeededRng::new(1);
     let mut table = table_with_points(4, 1, rng);
     let first_minute = TimeSpan::new(FIRST_TIME, FIRST_TIME + MINUTE);
@@ -136,10 +136,11 @@ fn range_whose_series_a_delete_has_emptied_sees_that_delete_in_its_other_series_
     let first_batch_rows = batch_rows.next().unwrap();
     table.delete(None, first_minute);
     table.engine.await_deletes();
+    table.write((0..10).map(|second| (2, FIRST_TIME + second * SECOND)), rng);
 
     assert_eq!(
         first_batch_rows + batch_rows.sum::<usize>(),
-        first_range_rows + count_rows(&table, 3)
+        first_range_rows + count_rows(&table, 2) + count_rows(&table, 3)
     );
 }
 
