@@ -18,6 +18,7 @@ use std::collections::BTreeSet;
 use serde_json::Value as Json;
 use sql_protocol::{ColumnType, EstimateRows, RowEstimate, Table};
 
+use super::constant::base_type;
 use super::rows::RowSet;
 use super::step::{
     Columns, aggregate_name, column_names, is_stream, join_keys, keeps_rows, kind, list, text,
@@ -34,8 +35,10 @@ const FEW_ROWS: u64 = 5000;
 /// A row of the hash table is copied for each of its matches, but a row of the other side is not. With larger rows on
 /// the left, those copies can cost far more than the swap saves.
 const ROW_BYTES_MAX: u64 = 1024;
-/// If a left row matches whole series, it has very many copies. The written order then has few keys, and is not much slower.
-const ROW_BYTES_MAX_FOR_WHOLE_SERIES: u64 = 200;
+/// Unless the time is a key, a left row may match whole series, and have very many copies.
+const ROW_BYTES_MAX_WITHOUT_TIME: u64 = 200;
+/// The beginnings of the names of types whose values have a fixed size.
+const FIXED_SIZE_TYPES: [&str; 5] = ["Bool", "Date", "Float", "Int", "UInt"];
 /// One null in a block exceeds this share. With 0, ClickHouse would also filter the blocks that have none.
 const SHARE_OF_ONE_NULL: &str = "0.000000001";
 
@@ -69,8 +72,8 @@ pub(super) struct ScannedRows {
     columns: Vec<u32>,
     /// Whether it reads a string field, whose values may have any length.
     reads_text: bool,
-    /// The names that its tags have in the step that consumes it.
-    tag_names: BTreeSet<String>,
+    /// The names that its time has in the step that consumes it.
+    time_names: BTreeSet<String>,
 }
 
 impl ScannedRows {
@@ -82,9 +85,9 @@ impl ScannedRows {
             rows: scan.rows.clone(),
             columns: scan.columns.iter().copied().collect(),
             reads_text: scan.columns.iter().any(is_text),
-            tag_names: outputs
+            time_names: outputs
                 .iter()
-                .filter(|(_, value)| matches!(value, Value::Tag(_)))
+                .filter(|(_, value)| matches!(value, Value::Time(time) if time.is_column()))
                 .map(|(name, _)| (*name).to_string())
                 .collect(),
         }
@@ -101,8 +104,10 @@ pub(super) struct JoinSides {
     left: ScannedRows,
     right: ScannedRows,
     keeps_unmatched_right_rows: bool,
-    /// Whether all keys of the right side are tags.
-    matches_whole_series: bool,
+    /// If so, a left row matches at most one row of each series.
+    has_time_as_key: bool,
+    /// Whether the left side gives the join only tags and values of a fixed size.
+    has_bounded_left_values: bool,
 }
 
 impl JoinSides {
@@ -117,17 +122,15 @@ impl JoinSides {
             && text(join, "Clauses").starts_with("[(");
         let is_known =
             leads_to_scan(left_step, adds_no_rows) && leads_to_scan(right_step, only_filters);
-        let matches_whole_series = join_keys(join).is_some_and(|(_, right_keys)| {
-            right_keys
-                .split(", ")
-                .all(|key| right.tag_names.contains(key))
-        });
 
-        (is_plain && is_known).then_some(Self {
+        (is_plain && is_known).then(|| Self {
+            has_time_as_key: has_right_key(join, &right.time_names),
+            has_bounded_left_values: list(left_step, "Header")
+                .iter()
+                .all(is_tag_or_of_fixed_size),
             left,
             right,
             keeps_unmatched_right_rows: matches!(text(join, "Type"), "RIGHT" | "FULL"),
-            matches_whole_series,
         })
     }
 
@@ -160,17 +163,16 @@ impl JoinSides {
     }
 
     fn are_left_rows_small(&self, estimate: impl Fn(EstimateRows) -> Option<RowEstimate>) -> bool {
-        // The node knows only the mean length of a text. The copies of a single long one could exceed the memory when
-        // rows have already been sent, and it is too late to try the written order.
-        if self.matches_whole_series && self.left.reads_text {
-            return false;
-        }
-
-        let max_bytes = if self.matches_whole_series {
-            ROW_BYTES_MAX_FOR_WHOLE_SERIES
-        } else {
+        let max_bytes = if self.has_time_as_key {
             ROW_BYTES_MAX
+        } else if self.has_bounded_left_values {
+            ROW_BYTES_MAX_WITHOUT_TIME
+        } else {
+            // The node knows only the mean length of a text, and nothing of a computed value. The copies of one long value
+            // could exceed the memory when rows have already been sent, and it is too late to try the written order.
+            return false;
         };
+
         let request = EstimateRows {
             table_id: self.left.table_id,
             ranges: self.left.rows.clone().into_ranges(),
@@ -201,6 +203,24 @@ impl ScanPlan {
         }
         Some(settings)
     }
+}
+
+fn has_right_key(join: &Json, names: &BTreeSet<String>) -> bool {
+    join_keys(join).is_some_and(|(_, right_keys)| {
+        // The join's other conditions may follow its keys.
+        let right_keys = right_keys
+            .split_once(") AND ")
+            .map_or(right_keys, |(keys, _)| keys);
+        right_keys.split(", ").any(|key| names.contains(key))
+    })
+}
+
+fn is_tag_or_of_fixed_size(column: &Json) -> bool {
+    let data_type = text(column, "Type");
+    data_type.starts_with("LowCardinality(")
+        || FIXED_SIZE_TYPES
+            .iter()
+            .any(|beginning| base_type(data_type).starts_with(beginning))
 }
 
 /// Returns true for every kind of step that joins two sets of rows.

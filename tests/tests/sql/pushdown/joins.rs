@@ -263,13 +263,14 @@ fn left_side_of_many_rows_is_kept_in_memory_only_if_it_is_surely_the_smaller_one
     }
 }
 
-/// Writes one point of `info` with a short and a long text, and 20,000 points of `cpu` with the same host and the same `v`.
+/// Writes one point of `info` with a short and a long text, and 20,000 points of `cpu` with the same host and time.
 fn write_one_host(sql: &SqlClient) {
+    let time = PANEL_DAY * SECOND;
     let long = "x".repeat(20_000);
-    sql.write(&format!("info,host=a v=1,short=\"x\",long=\"{long}\" 0"));
+    sql.write(&format!("info,host=a short=\"x\",long=\"{long}\" {time}"));
 
     let lines: String = (0..20_000)
-        .map(|time| format!("cpu,host=a v=1 {time}\n"))
+        .map(|core| format!("cpu,host=a,core={core} v=1 {time}\n"))
         .collect();
     sql.write(&lines);
 }
@@ -282,7 +283,8 @@ fn left_side_of_few_rows_is_not_kept_in_memory_if_it_reads_long_texts() {
 
     let swaps = || {
         ["short", "long"].map(|field| {
-            let statement = format!("SELECT sum(length({field}) * v) FROM info JOIN cpu USING (v)");
+            let statement =
+                format!("SELECT sum(length({field}) * v) FROM info JOIN cpu USING (time)");
             is_swapped(&sql, &statement)
         })
     };
@@ -293,34 +295,51 @@ fn left_side_of_few_rows_is_not_kept_in_memory_if_it_reads_long_texts() {
 }
 
 #[test]
-fn join_on_tags_alone_is_swapped_only_if_it_reads_little_of_each_left_row_and_no_string_field() {
+fn join_without_the_time_as_a_key_is_swapped_only_if_its_left_rows_are_surely_small() {
     let sandbox = Sandbox::new();
     let (_node, sql) = start_with_database(&sandbox);
     write_one_host(&sql);
     let label = "x".repeat(500);
     let huge = "x".repeat(2000);
     let numbers: Vec<String> = (0..40).map(|index| format!("f{index}")).collect();
-    let fields = format!("v=1,text=\"x\",{}=1", numbers.join("=1,"));
+    let fields = format!("text=\"x\",{}=1", numbers.join("=1,"));
     sql.write(&format!(
         "rack,host=a,site=x,label={label},huge={huge} {fields} 0"
     ));
 
     let all_numbers = numbers.join(" + ");
-    for (value, expected_on_host, expected_with_field) in [
-        ("length(site) + f0", true, true),
-        ("length(text)", false, true),
-        ("length(label)", false, true),
-        (&all_numbers, false, true),
-        ("length(huge)", false, false),
+    let joined_sites = "(SELECT time, host, f0, arrayStringConcat(groupArray(site)) AS sites FROM rack GROUP BY ALL)";
+    for (left, value, expected_without_time, expected_with_time) in [
+        ("rack", "length(site) + f0", true, true),
+        ("rack", "length(text)", false, true),
+        ("rack", "length(label)", false, true),
+        ("rack", &all_numbers, false, true),
+        (joined_sites, "length(sites)", false, true),
+        ("rack", "length(huge)", false, false),
     ] {
-        for join in ["JOIN", "LEFT JOIN", "FULL JOIN"] {
-            let swaps = ["USING (host)", "ON a.host = b.host", "USING (host, v)"].map(|keys| {
-                let statement =
-                    format!("SELECT sum(({value}) * b.v) FROM rack AS a {join} cpu AS b {keys}");
-                is_swapped(&sql, &statement)
-            });
-            let expected = [expected_on_host, expected_on_host, expected_with_field];
-            assert_eq!(swaps, expected, "{value}, {join}");
+        for (join, keys, has_time) in [
+            ("JOIN", "USING (host)", false),
+            ("LEFT JOIN", "ON a.host = b.host AND a.f0 >= 1", false),
+            (
+                "FULL JOIN",
+                "ON a.host = b.host AND toDate(a.time) = toDate(b.time)",
+                false,
+            ),
+            ("JOIN", "USING (time, host)", true),
+            (
+                "LEFT JOIN",
+                "ON a.host = b.host AND a.time = b.time AND a.f0 >= 1",
+                true,
+            ),
+        ] {
+            let statement =
+                format!("SELECT sum(({value}) * b.v) FROM {left} AS a {join} cpu AS b {keys}");
+            let expected = if has_time {
+                expected_with_time
+            } else {
+                expected_without_time
+            };
+            assert_eq!(is_swapped(&sql, &statement), expected, "{statement}");
         }
     }
 }
@@ -330,12 +349,9 @@ fn join_with_the_newest_text_succeeds_although_an_older_file_is_corrupt() {
     let sandbox = Sandbox::new().with("compaction", "enabled", "false");
     let (node, sql) = start_with_database(&sandbox);
     write_one_host(&sql);
-    sql.write(&format!(
-        "info,host=a v=1,short=\"new\" {}",
-        PANEL_DAY * SECOND
-    ));
-    let statement = "SELECT sum(length(short) * v) FROM (SELECT v, short FROM info ORDER BY time DESC LIMIT 1) AS a \
-         JOIN cpu USING (v)";
+    sql.write("info,host=a short=\"old\" 0");
+    let statement = "SELECT sum(length(short) * v) FROM (SELECT time, short FROM info ORDER BY time DESC LIMIT 1) AS a \
+         JOIN cpu USING (time)";
     assert!(is_swapped(&sql, statement));
     node.stop();
 
@@ -348,9 +364,9 @@ fn join_with_the_newest_text_succeeds_although_an_older_file_is_corrupt() {
 
     let node = sandbox.start();
     let sql = SqlClient::new(&node, "db");
-    assert_eq!(sql.value(statement), json!(3 * 20_000));
+    assert_eq!(sql.value(statement), json!(20_000));
 
-    let error = sql.error("SELECT max(short) FROM info JOIN cpu USING (v)", 500);
+    let error = sql.error("SELECT max(short) FROM info JOIN cpu USING (time)", 500);
     let name = older.file_name().unwrap().to_str().unwrap();
     assert!(error.contains(name), "{error}");
 }
@@ -360,8 +376,8 @@ fn swapped_join_that_runs_out_of_memory_is_answered_in_the_written_order() {
     let sandbox = Sandbox::new().with("sql", "memory_max_mb", "128");
     let (_node, sql) = start_with_database(&sandbox);
     write_one_host(&sql);
-    let statement = "SELECT sum(length(text) * v) FROM (SELECT v, max(repeat(short, 50000)) AS text FROM info GROUP BY v) AS a \
-         JOIN cpu USING (v)";
+    let statement = "SELECT sum(length(text) * v) FROM (SELECT time, max(repeat(short, 50000)) AS text FROM info GROUP BY time) AS a \
+         JOIN cpu USING (time)";
 
     let forced = format!("{statement} SETTINGS query_plan_join_swap_table = true");
     assert!(sql.error(&forced, 400).contains("ran out of memory"));
@@ -376,7 +392,7 @@ fn mistake_in_a_swapped_join_is_reported_although_the_written_order_runs_out_of_
     let (_node, sql) = start_with_database(&sandbox);
     write_one_host(&sql);
     let statement = "SELECT sum(intDiv(length(text), length(short) - 1)) FROM info \
-         JOIN (SELECT v, repeat(toString(v), 20000) AS text FROM cpu) AS b USING (v) SETTINGS max_block_size = 100";
+         JOIN (SELECT time, repeat(toString(v), 20000) AS text FROM cpu) AS b USING (time) SETTINGS max_block_size = 100";
 
     let as_written = format!("{statement}, query_plan_join_swap_table = false");
     assert!(sql.error(&as_written, 400).contains("ran out of memory"));
@@ -390,7 +406,7 @@ fn swapped_join_returns_each_row_once_if_its_result_is_too_large_to_delay() {
     let sandbox = Sandbox::new();
     let (_node, sql) = start_with_database(&sandbox);
     write_one_host(&sql);
-    let statement = "SELECT cpu.time, repeat(short, 100) FROM info JOIN cpu USING (v)";
+    let statement = "SELECT cpu.time, repeat(short, 100) FROM info JOIN cpu USING (time)";
     assert!(is_swapped(&sql, statement));
 
     let pushed = sql.send(statement);
