@@ -29,7 +29,9 @@ pub const STATEMENTS: &[&str] = &[
     "SELECT * FROM cpu WHERE <present> ORDER BY <key> <order>, time, host, region LIMIT <first rows>",
     "SELECT toString(<key> AS k) FROM cpu WHERE time > '<nanosecond>' AND <present> ORDER BY k <order> LIMIT <first rows>",
     "SELECT * FROM cpu WHERE <simple> ORDER BY region <order>, <key> <order>, time, host LIMIT <first rows>",
-    "SELECT * FROM cpu WHERE <present> ORDER BY <key> <order> LIMIT <first rows> WITH TIES",
+    "SELECT * FROM cpu WHERE <present> ORDER BY <key> <order> LIMIT <row count> WITH TIES",
+    // An offset may still fall among rows that tie.
+    "SELECT toString(<key> AS k) FROM cpu WHERE <present> ORDER BY k <order> LIMIT 2 OFFSET 3 WITH TIES",
     "SELECT DISTINCT <series key> FROM cpu WHERE <present> AND <simple>",
     "SELECT <series key> FROM cpu WHERE <simple> GROUP BY ALL",
     "SELECT region, count(DISTINCT host), min(host) FROM cpu WHERE <present> GROUP BY ROLLUP(region)",
@@ -46,6 +48,7 @@ pub fn templates(kind: &str) -> Option<&'static [&'static str]> {
         "place" => &["r = 1", "r = 3", "r BETWEEN 2 AND 4", "r BETWEEN 1 AND 30", "r BETWEEN 1 AND 2", "r = 1", "r <compare> 3", "5 <compare> r"],
         "numbering" => &["row_number()", "row_number()", "rank()"],
         "present" => &["@v IS NOT NULL", "@v IS NOT NULL", "NOT @v IS NULL", "@v IS NOT NULL AND @n IS NOT NULL", "@n IS NOT NULL", "true", "@v IS NULL", "(@v IS NOT NULL OR @host = 'a')"],
+        "row count" => &["1", "3", "40"],
         "first rows" => &["1", "3", "2 OFFSET 3", "40"],
         "series key" => &["host", "host", "region", "host, region", "n"],
         "end" => &["argMax(v, time)", "argMax(v, time)", "argMin(v, time)", "argMax(n, time)", "argMin(n, time)", "max(time)", "min(time)", "argMax(host, time)", "count()"],
