@@ -402,7 +402,15 @@ fn packages_and_services_match_manual_as_root() {
         "hyperbytedb version; hyperbytedb-replicator --version; \
          hyperbytedb config check --config /etc/hyperbytedb/node.toml",
     );
-    assert_eq!(output.lines().count(), 3, "{output}");
+    let after_versions: Vec<&str> = output.lines().skip(2).collect();
+    assert_eq!(
+        after_versions,
+        [
+            "the configuration is valid",
+            "note: the settings were read from /etc/hyperbytedb/node.toml"
+        ],
+        "{output}"
+    );
     check_first_pages(root);
     check_cluster_setup(root);
 }
