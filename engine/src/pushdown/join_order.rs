@@ -206,13 +206,8 @@ impl ScanPlan {
 }
 
 fn has_right_key(join: &Json, names: &BTreeSet<String>) -> bool {
-    join_keys(join).is_some_and(|(_, right_keys)| {
-        // The join's other conditions may follow its keys.
-        let right_keys = right_keys
-            .split_once(") AND ")
-            .map_or(right_keys, |(keys, _)| keys);
-        right_keys.split(", ").any(|key| names.contains(key))
-    })
+    join_keys(join)
+        .is_some_and(|(_, right_keys)| right_keys.split(", ").any(|key| names.contains(key)))
 }
 
 fn is_tag_or_of_fixed_size(column: &Json) -> bool {

@@ -124,8 +124,11 @@ pub(super) fn join_keys(join: &Json) -> Option<(&str, &str)> {
     let clause = text(join, "Clauses")
         .strip_prefix("[(")?
         .strip_suffix(")]")?;
-    match clause.split(") = (").collect::<Vec<_>>()[..] {
-        [left_keys, right_keys] => Some((left_keys, right_keys)),
-        _ => None,
-    }
+    let [left_keys, rest] = clause.split(") = (").collect::<Vec<_>>()[..] else {
+        return None;
+    };
+
+    // The join's other conditions may follow its keys.
+    let right_keys = rest.split_once(") AND ").map_or(rest, |(keys, _)| keys);
+    Some((left_keys, right_keys))
 }
