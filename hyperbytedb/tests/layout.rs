@@ -132,7 +132,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "query", "re2-syntax", "replication", "sql", "storage", "subscriber", "time-zones",
     ]),
     ("bootstrap", &["auth", "config", "influxql", "query", "replication", "services", "storage"]),
-    ("migration-node", &["auth", "migration-protocol", "replication", "services", "storage"]),
+    ("migration-node", &["auth", "export-formats", "migration-protocol", "points", "replication", "services", "storage"]),
     ("listeners", &["auth", "listener-formats", "points", "replication", "services", "storage"]),
     ("task-script", &["flux", "flux-syntax", "points", "storage"]),
     ("scheduler", &[
@@ -147,7 +147,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "auth", "config", "export-formats", "file-store", "iceberg", "ownership", "points", "query", "replication",
         "services", "sql", "storage", "storage-settings",
     ]),
-    ("client", &["config", "http-common", "influxql"]),
+    ("client", &["config", "http-common", "influxql", "points"]),
     ("correct", &["client", "correction-protocol", "influxql", "points", "re2-syntax"]),
     ("import", &["client", "export-protocol", "file-formats", "influxql", "points"]),
     ("migrate", &[

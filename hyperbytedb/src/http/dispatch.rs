@@ -282,7 +282,15 @@ impl RouteBackends {
     async fn migrate(&self, request: &mut HttpRequest) -> Result<HttpResponse, HttpError> {
         let writes = self.write.unguarded();
         let cluster = self.cluster.as_deref();
-        migration::handle(&self.migration, writes, &self.engine, cluster, request).await
+        migration::handle(
+            &self.migration,
+            &self.reads,
+            writes,
+            &self.engine,
+            cluster,
+            request,
+        )
+        .await
     }
 
     async fn merge(&self, request: &mut HttpRequest) -> Result<HttpResponse, HttpError> {

@@ -32,6 +32,7 @@ mod moved_node;
 mod node_directories;
 mod output;
 mod prompt;
+mod proxy;
 mod repair;
 mod repairs;
 mod repairs_by_root;

@@ -6,6 +6,8 @@ mod finish;
 mod lagging_node;
 mod recreated_databases;
 mod roll_ups;
+mod saved_points;
+mod second_server;
 pub(crate) mod v2;
 
 use std::path::Path;

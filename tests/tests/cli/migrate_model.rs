@@ -1,6 +1,7 @@
 //! Black-box tests of a migration from a real InfluxDB, driven by seeds.
 //!
-//! `scenario` migrates a server that is in use, and compares the result with a ledger of acknowledged changes.
+//! `scenario` migrates a server that is in use, and compares the result with a ledger of acknowledged changes. After
+//! each command, it also looks for the values that have left the node in the files that runs have saved.
 //! `planted_faults` injects faults after a complete migration, and expects `migrate verify` to report each one.
 //!
 //! `make migration` runs many seeds. `MIGRATION_SEEDS=200` sets the number of `scenario` runs. `PLANTED_SEEDS=10` sets

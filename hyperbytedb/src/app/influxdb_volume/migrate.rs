@@ -190,6 +190,10 @@ impl MigrateVolumeCommand {
         arguments.extend(self.force.then_some("--force"));
         let status = own_program().and_then(|mut command| {
             command.args(["migrate", "finish"]).args(arguments);
+            // The staging directory gets another name, and the report must name the files where they stay.
+            command
+                .arg("--save-removed")
+                .arg(staging.with_extension("removed"));
             if let Some(engine) = &self.engine_path {
                 command
                     .arg("--engine-path")

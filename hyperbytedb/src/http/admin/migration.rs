@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyper::StatusCode;
-use migration_node::MigrationService;
+use migration_node::{MigrationService, write_removed_points};
 use migration_protocol::{
-    CloseRequest, CompleteRequest, CopyUserRequest, MeasurementDigests, StatusRequest,
+    CloseRequest, CompleteRequest, CopyUserRequest, MeasurementDigests, RemovedLine, StatusRequest,
     SurplusRequest,
 };
 use points::columnar::{self, ColumnarOptions};
@@ -14,26 +14,33 @@ use points::line_protocol::Precision;
 use replication::Cluster;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use services::write::{WriteError, WriteService};
+use services::statements::{ExportRead, ReadService};
+use services::write::WriteService;
+use storage::Engine;
 use storage::migration::{MigrationStep, VerifyScope};
-use storage::{Engine, StorageError};
 
+use super::backup::{check_exists, storage_error};
 use super::current_admin;
 use crate::http::common::error::HttpError;
 use crate::http::common::request::HttpRequest;
-use crate::http::common::response::{HttpResponse, json};
+use crate::http::common::response::{HttpResponse, json, respond};
 use crate::http::route_table;
 
 /// # Errors
 /// When the operation is unknown, its body is invalid, or it fails.
 pub async fn handle(
     service: &MigrationService,
+    reads: &ReadService,
     writes: &WriteService,
     engine: &Arc<Engine>,
     cluster: Option<&Cluster>,
     request: &mut HttpRequest,
 ) -> Result<HttpResponse, HttpError> {
     let operation = route_table::id_segment(request.uri.path()).to_string();
+    if operation == "removed" {
+        return removed_points(reads, engine, request).await;
+    }
+
     let only_reads = matches!(
         operation.as_str(),
         "status" | "compare" | "digests" | "surplus"
@@ -68,6 +75,38 @@ pub async fn handle(
     Ok(json(StatusCode::OK, &response))
 }
 
+/// Streams the points of a scope, which the command saves before it has them removed.
+async fn removed_points(
+    reads: &ReadService,
+    engine: &Arc<Engine>,
+    request: &mut HttpRequest,
+) -> Result<HttpResponse, HttpError> {
+    let scope: VerifyScope = parse_json(&request.decompressed_body().await?)?;
+    check_exists(engine, &scope.database, Some(&scope.policy))?;
+
+    // The removal would also take the points that only other members have.
+    engine.check_no_gap().map_err(storage_error)?;
+    engine
+        .check_no_lost_file(|table| {
+            table.database == scope.database && table.policy == scope.policy
+        })
+        .map_err(storage_error)?;
+
+    let engine = engine.clone();
+    let read = ExportRead {
+        identity: request.identity.clone(),
+        id: request.id.clone(),
+        database: scope.database.clone(),
+        text: "EXPORT removed points",
+        failure_line: |error| RemovedLine::Error(error.to_string()).to_text(),
+        write: Box::new(move |_, send| {
+            write_removed_points(&engine, &scope, send).map_err(|error| error.to_string())
+        }),
+    };
+    let lines = reads.read(read).await?;
+    Ok(respond(StatusCode::OK, "application/x-ndjson", lines))
+}
+
 /// Runs an operation that affects the whole cluster.
 fn run_cluster_operation(
     service: &MigrationService,
@@ -79,6 +118,7 @@ fn run_cluster_operation(
             return Ok(json!(service.status(&parse_json::<StatusRequest>(body)?)?));
         }
         "sync" => return Ok(json!(service.sync(&parse_json(body)?)?)),
+        "continue-sync" => return Ok(json!(service.continue_sync(&parse_json(body)?)?)),
         "tasks" => return Ok(json!(service.create_tasks(&parse_json::<Vec<_>>(body)?)?)),
         "secrets" => return Ok(json!(service.create_secrets(parse_json(body)?)?)),
         "copy-user" => service.set_copy_password(&parse_json::<CopyUserRequest>(body)?.password)?,
@@ -146,10 +186,6 @@ fn compare(
             .compare_migrated(scope, &batch)
             .map_err(storage_error)?
     ))
-}
-
-fn storage_error(error: StorageError) -> HttpError {
-    WriteError::Storage(error).into()
 }
 
 fn parse_json<T: DeserializeOwned>(body: &[u8]) -> Result<T, HttpError> {

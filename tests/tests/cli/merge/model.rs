@@ -46,7 +46,7 @@ impl World {
         let interrupt = move |head: &str, body: &[u8]| {
             let is_batch = head.contains("/api/v1/merge") && (1..=1000).contains(&body.len());
             (is_batch && counter.fetch_sub(1, Ordering::SeqCst) <= 0)
-                .then_some(("502 Bad Gateway", "interrupted"))
+                .then_some(("500 Internal Server Error", "interrupted"))
         };
 
         Self {

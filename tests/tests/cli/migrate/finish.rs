@@ -296,9 +296,13 @@ fn run_copies_again_what_the_node_has_lost_or_cannot_read() {
     fs::write(&path, bytes).unwrap();
     target.node = target.sandbox.start();
     target.migrate("verify", source).assert(1, "corrupt");
+    target
+        .migrate("run", source)
+        .assert(1, "--save-removed=none");
     // A run fails until the node has removed the file that it replaced.
     wait::until("a run succeeds", TIMEOUT, || {
-        (target.migrate("run", source).status == Some(0)).then_some(())
+        let output = target.migrate_with("run", source, &["--save-removed=none"]);
+        (output.status == Some(0)).then_some(())
     });
     target.migrate("verify", source).assert(0, "equal");
 }

@@ -88,26 +88,85 @@ fn advised_name_replaces_the_copy_for_good_even_with_an_empty_database() {
     run(&influxdb, &target, &[]).assert(0, "equal");
 }
 
+/// Drops the shards of a database, as their expiry would.
+fn drop_shards(influxdb: &InfluxDb, database: &str) {
+    let shards = influxdb.client().query("", "SHOW SHARDS");
+    let all_series = shards["results"][0]["series"].as_array().unwrap();
+    let series = all_series.iter().find(|series| series["name"] == database);
+    for shard in series.unwrap()["values"].as_array().unwrap() {
+        influxdb.client().run(&format!("DROP SHARD {}", shard[0]));
+    }
+}
+
 #[test]
 fn only_a_shard_that_cannot_have_expired_in_its_own_policy_causes_the_refusal() {
+    for exists_on_node in [false, true] {
+        // InfluxDB looks for expired shards only every half hour.
+        let influxdb = InfluxDb::start();
+        let old = influxdb.client();
+        old.run("CREATE DATABASE d; CREATE RETENTION POLICY hour ON d DURATION 1h REPLICATION 1");
+        old.run(
+            "CREATE DATABASE e; CREATE RETENTION POLICY unused ON e DURATION INF REPLICATION 1",
+        );
+        old.write("d", "m v=1 1");
+        old.write("e", "m v=1 1");
+        old.run("ALTER RETENTION POLICY autogen ON e DURATION 1w");
+        let target = TargetNode::start();
+        if exists_on_node {
+            target.node.client().run("CREATE DATABASE e");
+        }
+        run(&influxdb, &target, &[]).assert(0, "equal");
+
+        drop_shards(&influxdb, "e");
+        run(&influxdb, &target, &[]).assert(0, "equal");
+
+        recreate(&influxdb);
+        run(&influxdb, &target, &[]).assert(1, REFUSED);
+    }
+}
+
+#[test]
+fn database_that_is_created_again_with_a_short_duration_keeps_its_copy() {
+    for exists_on_node in [false, true] {
+        let influxdb = small_influxdb();
+        let target = TargetNode::start();
+        if exists_on_node {
+            target.node.client().run("CREATE DATABASE d");
+        }
+        run(&influxdb, &target, &[]).assert(0, "equal");
+
+        influxdb
+            .client()
+            .run("DROP DATABASE d; CREATE DATABASE d WITH DURATION 7d");
+        influxdb.client().write("d", "status v=1");
+
+        run(&influxdb, &target, &[]).assert(1, REFUSED);
+        assert_eq!(point_count(target.node.client(), "d"), 1);
+    }
+}
+
+#[test]
+fn owner_who_lets_all_shards_expire_with_a_shorter_duration_finishes_with_the_advised_name() {
     let influxdb = InfluxDb::start_with(&[("INFLUXDB_RETENTION_CHECK_INTERVAL", "100ms")]);
     let old = influxdb.client();
-    old.run("CREATE DATABASE d; CREATE RETENTION POLICY hour ON d DURATION 1h REPLICATION 1");
-    old.run("CREATE DATABASE e; CREATE RETENTION POLICY unused ON e DURATION INF REPLICATION 1");
+    old.run("CREATE DATABASE d; CREATE DATABASE e");
     old.write("d", "m v=1 1");
     old.write("e", "m v=1 1");
     let target = TargetNode::start();
     run(&influxdb, &target, &[]).assert(0, "equal");
 
-    old.run("ALTER RETENTION POLICY autogen ON e DURATION 1w");
+    old.run("ALTER RETENTION POLICY autogen ON d DURATION 1w");
     wait::until("the shard has expired", TIMEOUT, || {
         let shards = old.query("", "SHOW SHARD GROUPS").to_string();
-        (!shards.contains("\"e\"")).then_some(())
+        (!shards.contains("\"d\"")).then_some(())
     });
-    run(&influxdb, &target, &[]).assert(0, "equal");
+    let files = influxdb.stop();
+    let finish = |options: &[&str]| target.migrate_with("finish", path_str(files.path()), options);
 
-    recreate(&influxdb);
-    run(&influxdb, &target, &[]).assert(1, REFUSED);
+    finish(&[]).assert(1, "name all of it with --db");
+    let output = finish(&["--db=d"]);
+    output.assert(0, "Removed 1 point");
+    output.assert(0, "migration finished");
 }
 
 /// Gives a database all those shards that a step records because they are the newest.

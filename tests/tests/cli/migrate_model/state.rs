@@ -70,16 +70,20 @@ impl Schema {
 
     /// All values in all policies.
     pub fn read_values(&self, session: Session) -> Values {
+        self.try_read_values(session).unwrap()
+    }
+
+    pub fn try_read_values(&self, session: Session) -> Result<Values, String> {
         let mut values = Values::new();
         for (name, database) in &self.databases {
             for policy in database.policies.keys() {
                 let statement = format!("SELECT * FROM \"{name}\".\"{policy}\"./.*/ GROUP BY *");
-                for series in session.query(name, &statement) {
+                for series in session.try_query(name, &statement)? {
                     insert_series(&mut values, name, policy, &series);
                 }
             }
         }
-        values
+        Ok(values)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The new side of a migration: one node, or a cluster of three.
 
+use std::path::Path;
 use std::process::Command;
 
 use process_tests::cluster::RECOVERY_TIMEOUT;
@@ -135,6 +136,10 @@ impl MigrationTarget {
             command.env("HYPERBYTEDB_PASSWORD", ADMIN.password);
         }
         command
+    }
+
+    pub fn working_directory(&self) -> &Path {
+        self.cluster.nodes[0].sandbox.path()
     }
 
     pub fn compact(&self, node: usize) {

@@ -3,7 +3,7 @@
 //! Only objects that the migration has created are changed or dropped. A plan contains only the changes that can be
 //! decided from the current schema. For example, the policies of a new database are created by the next plan.
 
-use migration_protocol::{SourceDatabase, SyncRequest, describe_duration, is_older};
+use migration_protocol::{SourceDatabase, SyncRequest, describe_duration, is_older, is_shorter};
 use storage::migration::{MigratedDatabase, MigratedPolicy, Ownership};
 use storage::{Database, Policy, PolicyChange, Schema, SchemaChange, StorageError, Version};
 
@@ -59,14 +59,14 @@ pub fn plan(
     Ok(plan)
 }
 
-/// Drops the databases that were only retained to preserve the tombstones of client deletes.
+/// The databases that InfluxDB has dropped, and that were only retained to preserve the tombstones of client deletes.
 ///
 /// # Errors
 /// When no migration is open.
-pub fn plan_close(
+pub fn abandoned(
     schema: &Schema,
     has_client_points: HasClientPoints<'_>,
-) -> Result<SchemaPlan, StorageError> {
+) -> Result<Vec<String>, StorageError> {
     let migration = schema.open_migration()?;
     let removed = schema.databases.values().filter(|database| {
         let record = migration.databases.get(&database.name);
@@ -75,13 +75,7 @@ pub fn plan_close(
             .is_some_and(|link| link.is_removed)
             && record.is_some_and(|record| !is_used_by_clients(database, record, has_client_points))
     });
-    let changes = removed.map(|database| SchemaChange::DropDatabase {
-        name: database.name.clone(),
-    });
-    Ok(SchemaPlan {
-        changes: changes.collect(),
-        ..SchemaPlan::default()
-    })
+    Ok(removed.map(|database| database.name.clone()).collect())
 }
 
 fn is_used_by_clients(
@@ -323,9 +317,4 @@ impl DatabasePlanner<'_> {
             }),
         );
     }
-}
-
-/// Compares the durations of two policies, of which 0 means forever.
-fn is_shorter(duration_ns: i64, other_ns: i64) -> bool {
-    duration_ns != 0 && (other_ns == 0 || duration_ns < other_ns)
 }

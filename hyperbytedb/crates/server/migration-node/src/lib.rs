@@ -7,6 +7,7 @@
 
 mod databases;
 mod organization;
+mod removals;
 mod source;
 mod status;
 mod users;
@@ -14,7 +15,8 @@ mod users;
 use std::sync::Arc;
 
 use migration_protocol::{
-    COPY_USER, MigrationStatus, SourceTask, StatusRequest, SyncRequest, SyncResponse, is_older,
+    COPY_USER, MigrationStatus, Removal, SourceTask, StatusRequest, SyncRequest, SyncResponse,
+    is_older,
 };
 use replication::{Cluster, ReplicationError, SchemaChanger};
 use storage::migration::{MigrationStep, RunRecord, SourceLink};
@@ -22,6 +24,8 @@ use storage::{
     Engine, MigrationError, Schema, SchemaChange, SecretChange, Secrets, StorageError, Version,
 };
 use tokio::runtime::Handle;
+
+pub use removals::write_removed_points;
 
 /// The maximum number of planning rounds. A new round starts for each stage, and whenever a client changes the schema.
 const MAX_PLAN_ROUNDS: usize = 200;
@@ -34,6 +38,8 @@ struct SchemaPlan {
     notes: Vec<String>,
     /// Parts of the source that cannot be migrated.
     problems: Vec<String>,
+    /// The points that the command must save before the plan can go on.
+    pending_removals: Vec<Removal>,
 }
 
 /// Handles the requests of `hyperbytedb migrate` and `hyperbytedb shadow`. All methods block.
@@ -88,12 +94,7 @@ impl MigrationService {
     pub fn sync(&self, request: &SyncRequest) -> Result<SyncResponse, ReplicationError> {
         self.schema_changer.catch_up_for_change()?;
 
-        let requested_ns = if request.is_forced {
-            None
-        } else {
-            request.as_of_ns
-        };
-        let as_of_ns = self.source_time(requested_ns);
+        let as_of_ns = self.sync_time(request);
         self.engine
             .with_schema(|schema| source::check(schema, request, as_of_ns))
             .map_err(|error| ReplicationError::Rejected(error.to_string()))?;
@@ -132,8 +133,42 @@ impl MigrationService {
             self.apply_step(MigrationStep::SyncUsers { as_of_ns })?;
         }
 
-        let mut plan = self.converge(|schema, has_client_points| {
+        let mut response = self.sync_schema(request, as_of_ns)?;
+        response.run = run;
+        response.notes.extend(undelivered.flatten().map(|nodes| {
+            format!(
+                "points that were written to {nodes} may not have arrived here yet: run `hyperbytedb migrate verify` \
+                 when `hyperbytedb cluster status --wait-equal` succeeds"
+            )
+        }));
+        Ok(response)
+    }
+
+    /// Goes on with a sync whose pending removals the command has saved.
+    ///
+    /// # Errors
+    /// When no migration is open, or a change is refused.
+    pub fn continue_sync(&self, request: &SyncRequest) -> Result<SyncResponse, ReplicationError> {
+        self.schema_changer.catch_up_for_change()?;
+        self.sync_schema(request, self.sync_time(request))
+    }
+
+    fn sync_schema(
+        &self,
+        request: &SyncRequest,
+        as_of_ns: i64,
+    ) -> Result<SyncResponse, ReplicationError> {
+        let plan = self.converge(|schema, has_client_points| {
             let mut plan = databases::plan(schema, request, as_of_ns, has_client_points)?;
+            if let Some(saved) = &request.saved_removals {
+                removals::hold_back(&mut plan, schema, saved, self.engine.now_ns());
+            }
+            // Users and buckets depend on the final databases, and the next plan has the notes again.
+            if !plan.pending_removals.is_empty() {
+                plan.notes.clear();
+                return Ok(plan);
+            }
+
             if plan.changes.is_empty()
                 && let Some(source) = request.users.as_ref()
             {
@@ -145,17 +180,11 @@ impl MigrationService {
             Ok(plan)
         })?;
 
-        plan.notes.extend(undelivered.flatten().map(|nodes| {
-            format!(
-                "points that were written to {nodes} may not have arrived here yet: run `hyperbytedb migrate verify` \
-                 when `hyperbytedb cluster status --wait-equal` succeeds"
-            )
-        }));
-
         Ok(SyncResponse {
-            run,
+            run: None,
             notes: plan.notes,
             problems: plan.problems,
+            pending_removals: plan.pending_removals,
         })
     }
 
@@ -251,8 +280,25 @@ impl MigrationService {
     /// When no migration is open, or the cluster cannot agree on a change.
     pub fn close(&self, is_finished: bool) -> Result<(), ReplicationError> {
         self.schema_changer.catch_up_for_change()?;
+
+        // A run that was interrupted may have left points in them, which nobody has saved.
+        let mut emptied = self.engine.with_schema(|schema| {
+            databases::abandoned(schema, &|database, policy| {
+                schema.has_client_points(database, policy)
+            })
+        })?;
+        emptied.retain(|name| removals::is_empty(&self.engine, name));
+
         self.converge(|schema, has_client_points| {
-            let mut plan = databases::plan_close(schema, has_client_points)?;
+            let drops = databases::abandoned(schema, has_client_points)?
+                .into_iter()
+                .filter(|name| emptied.contains(name))
+                .map(|name| SchemaChange::DropDatabase { name });
+            let mut plan = SchemaPlan {
+                changes: drops.collect(),
+                ..SchemaPlan::default()
+            };
+
             let name = COPY_USER.to_string();
             plan.changes
                 .extend(schema.user(COPY_USER).ok().map(|_| SchemaChange::DropUser {
@@ -276,6 +322,11 @@ impl MigrationService {
     fn wait_for_earlier_writes(&self) -> Option<String> {
         let cluster = self.cluster.as_ref()?;
         Handle::current().block_on(cluster.wait_for_earlier_writes())
+    }
+
+    /// A forced request counts as InfluxDB's current state.
+    fn sync_time(&self, request: &SyncRequest) -> i64 {
+        self.source_time(request.as_of_ns.filter(|_| !request.is_forced))
     }
 
     /// The time at which the source was captured, capped at the current time. `None` means now.

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use chrono::{DateTime, SecondsFormat};
-use migration_protocol::{SyncRequest, is_older};
+use migration_protocol::{SyncRequest, is_older, shard_id};
 use storage::{Schema, shell_flag};
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,9 +45,10 @@ pub enum SourceError {
     OldName { old: String, new: String },
     #[error(
         "InfluxDB has none of the earlier shards of {originals:?}, as if an agent had created that again after a drop, \
-         so a run would remove all copied points there. Nothing was changed. To keep the copy, move the agent and drop \
-         the database in InfluxDB again, which loses the points that only InfluxDB has. To replace the copy with what \
-         InfluxDB has now, add --force, or name all of it with {flags}"
+         or a shorter duration had let them expire, so a run would remove all copied points there. Nothing was \
+         changed. To keep the copy, move the agent and drop the database in InfluxDB again, which loses the points that \
+         only InfluxDB has. To replace the copy and its durations with what InfluxDB has now, add --force, or name all \
+         of it with {flags}"
     )]
     Recreated {
         originals: Vec<String>,
@@ -88,9 +89,9 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
     let Some(migration) = schema.migration.as_ref() else {
         return Ok(());
     };
-    if open_migration.is_some()
-        && !is_same_server(&migration.source_fingerprints, &request.source_marks)
-    {
+    let is_other_server = request.has_other_values
+        || !is_same_server(&migration.source_fingerprints, &request.source_marks);
+    if open_migration.is_some() && is_other_server {
         return Err(SourceError::OtherServer);
     }
 
@@ -180,25 +181,20 @@ fn is_same_server(recorded: &BTreeSet<String>, actual: &BTreeSet<String>) -> boo
     }
 
     // Servers that were set up alike share their first shards. But one server never gives an id to two shards.
-    let recorded_ids: BTreeSet<&str> = recorded
+    let recorded_ids: BTreeSet<u64> = recorded
         .iter()
         .filter_map(|fingerprint| shard_id(fingerprint))
         .collect();
     let has_reused_id = actual
         .difference(recorded)
         .filter_map(|fingerprint| shard_id(fingerprint))
-        .any(|id| recorded_ids.contains(id));
+        .any(|id| recorded_ids.contains(&id));
     if has_reused_id {
         return false;
     }
 
     // If the recorded server had no shards, no copied data can be lost, so any server is accepted.
     shared.next().is_some() || !has_kind(recorded, "shard:")
-}
-
-/// The id in a fingerprint `shard:DATABASE/ID/START`.
-fn shard_id(fingerprint: &str) -> Option<&str> {
-    fingerprint.strip_prefix("shard:")?.rsplit('/').nth(1)
 }
 
 #[cfg(test)]

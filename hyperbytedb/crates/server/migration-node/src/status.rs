@@ -12,6 +12,7 @@ use services::statements::backfills;
 pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationStatus {
     let mut status = MigrationStatus {
         knows_organization: true,
+        holds_back_removals: true,
         ..MigrationStatus::default()
     };
 

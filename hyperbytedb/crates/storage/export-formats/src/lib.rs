@@ -14,7 +14,7 @@ use storage::{Database, Engine, StorageError, TableName, TimeSpan};
 pub use days::{MeasurementColumns, PolicyLifetime, WarnedTime, expired_before, list_days};
 pub use digest::{DigestGranularity, write_digests};
 pub use export_protocol::*;
-pub use lines::{create_statements, write_lines};
+pub use lines::{create_statements, write_lines, write_point};
 pub use parquet::{NO_POINTS, write_parquet};
 pub use planned_points::write_points;
 

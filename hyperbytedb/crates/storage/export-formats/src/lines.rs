@@ -67,7 +67,7 @@ pub fn write_lines(
 }
 
 /// Appends the line of a point. Returns false, and appends nothing, if no line would be read back as that point.
-fn write_point(table: &Table, row: usize, lines: &mut Vec<u8>) -> bool {
+pub fn write_point(table: &Table, row: usize, lines: &mut Vec<u8>) -> bool {
     let start = lines.len();
     let is_written = table.write_row(row, lines).is_ok();
     // Only line protocol limits the length of keys, and only a long line can exceed that limit.

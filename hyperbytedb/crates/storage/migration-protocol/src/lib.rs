@@ -1,5 +1,7 @@
 //! The JSON bodies of `/api/v1/migration/`, which the node and its commands share.
 
+mod removal;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use influxql::format_duration;
@@ -11,6 +13,8 @@ use storage::{
     Subscription, TaskDefinition, Token, Version,
 };
 
+pub use removal::{Removal, RemovalCause, RemovedLine};
+
 /// The user that InfluxDB logs in as to forward writes. InfluxDB exposes the password in `/debug/vars`, so the user
 /// has no privileges, not even `WRITE`, which would allow deletes. The next run replaces the points that it writes.
 pub const COPY_USER: &str = "hyperbytedb_migration";
@@ -21,6 +25,19 @@ pub fn is_older(as_of_ns: i64, applied_ns: i64) -> bool {
     // The time of a backup is only known to the second.
     const PRECISION_NS: i64 = 1_000_000_000;
     as_of_ns.saturating_add(PRECISION_NS) < applied_ns
+}
+
+/// Compares the durations of two policies, of which 0 means forever.
+#[must_use]
+pub fn is_shorter(duration_ns: i64, other_ns: i64) -> bool {
+    duration_ns != 0 && (other_ns == 0 || duration_ns < other_ns)
+}
+
+/// The id in one of [`SyncRequest::source_marks`] of the form `shard:DATABASE/ID/START`.
+#[must_use]
+pub fn shard_id(mark: &str) -> Option<u64> {
+    let id = mark.strip_prefix("shard:")?.rsplit('/').nth(1)?;
+    id.parse().ok()
 }
 
 /// Formats a retention duration for display; 0 is `INF`.
@@ -60,6 +77,13 @@ pub struct SyncRequest {
     /// node refuses the request for them, unless the source is outdated or another server, which explains more.
     #[serde(default)]
     pub recreated_databases: Vec<String>,
+    /// True if the source has shards that earlier runs have copied, but none of the copied values.
+    #[serde(default)]
+    pub has_other_values: bool,
+    /// The points that the command has saved. The node holds back a change that would remove others, and lists them in
+    /// [`SyncResponse::pending_removals`]. `None` if the command saves nothing.
+    #[serde(default)]
+    pub saved_removals: Option<Vec<Removal>>,
     /// If set, only this policy is migrated.
     pub policy: Option<String>,
     pub includes_subscriptions: bool,
@@ -156,6 +180,9 @@ pub struct SyncResponse {
     pub notes: Vec<String>,
     /// Parts of the schema that could not be migrated.
     pub problems: Vec<String>,
+    /// Unless this is empty, the sync is incomplete. The command saves these points, and sends `continue-sync`.
+    #[serde(default)]
+    pub pending_removals: Vec<Removal>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -180,6 +207,9 @@ pub struct MigrationStatus {
     /// False for an older node, which would ignore [`SyncRequest::organization`].
     #[serde(default)]
     pub knows_organization: bool,
+    /// False for an older node, which would ignore [`SyncRequest::saved_removals`].
+    #[serde(default)]
+    pub holds_back_removals: bool,
     /// The [`SyncRequest::source_marks`] of all steps. Empty for an older node, which would ignore
     /// [`SyncRequest::recreated_databases`].
     #[serde(default)]

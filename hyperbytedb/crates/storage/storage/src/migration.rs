@@ -8,6 +8,7 @@
 
 mod compare;
 mod digests;
+mod values;
 
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ pub(crate) use compare::{
 };
 pub use digests::OriginDigests;
 pub(crate) use digests::digests;
+pub(crate) use values::visit_values;
 
 use crate::anti_entropy::CHUNK_LIMITS;
 use crate::catalog::record::ColumnDef;
@@ -35,6 +37,7 @@ use crate::read::series_merge::{
 };
 use crate::state::EngineState;
 use crate::table::Table;
+use crate::wal::RowVersions;
 
 /// The points that are verified together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,6 +91,29 @@ impl OriginClassifier {
     }
 }
 
+/// For each field, the rows that have a value of this origin.
+fn origin_masks(
+    rows: &points::Table,
+    versions: &RowVersions,
+    classifier: OriginClassifier,
+    origin: ValueOrigin,
+) -> Vec<Vec<bool>> {
+    let fields = rows.fields.iter().zip(&versions.values);
+    fields
+        .map(|(field, value_versions)| {
+            let has_origin = |row: usize| {
+                let version = value_versions
+                    .as_ref()
+                    .map(|versions| versions[row])
+                    .filter(|version| *version != Version::ZERO)
+                    .unwrap_or(versions.rows[row]);
+                field.is_present(row) && classifier.classify(version) == origin
+            };
+            (0..rows.rows()).map(has_origin).collect()
+        })
+        .collect()
+}
+
 /// The tables of a scope's policy.
 fn scope_tables(state: &EngineState, scope: &VerifyScope) -> Result<Vec<Arc<Table>>> {
     let schema = state.schema.read();
@@ -106,6 +132,20 @@ fn visit_batches(
     time: TimeSpan,
     key_filter: Option<KeyFilter<'_>>,
     visit: &mut dyn FnMut(MergedBatch, &[ColumnDef]),
+) -> Result<()> {
+    visit_batches_while(state, table, time, key_filter, &mut |batch, columns| {
+        visit(batch, columns);
+        true
+    })
+}
+
+/// As [`visit_batches`], until `visit` returns false.
+fn visit_batches_while(
+    state: &EngineState,
+    table: &Table,
+    time: TimeSpan,
+    key_filter: Option<KeyFilter<'_>>,
+    visit: &mut dyn FnMut(MergedBatch, &[ColumnDef]) -> bool,
 ) -> Result<()> {
     let inner = table.read();
     let files = inner
@@ -148,7 +188,9 @@ fn visit_batches(
         max_bytes: CHUNK_LIMITS.1,
     })?;
     while let Some(batch) = merger.next_batch()? {
-        visit(batch, &columns);
+        if !visit(batch, &columns) {
+            break;
+        }
     }
     Ok(())
 }

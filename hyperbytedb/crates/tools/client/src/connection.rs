@@ -26,7 +26,9 @@ use url::Url;
 
 pub use self::credentials::FIRST_ADMIN_ADVICE;
 pub use self::streaming::{StreamingError, StreamingRequest};
+use super::body_limit::{TOO_LARGE, proxy_limit_message};
 use super::failure::{CODE_HEADER, FailureCode};
+use super::retry::{RepeatableRequest, Repetition, WholeResponse};
 use super::rows::QueryResponse;
 use super::server_url::{DEFAULT_URL, parse_database_url};
 
@@ -151,6 +153,8 @@ pub struct HttpSession {
     connection: Connection,
     runtime: Runtime,
     sender: Option<SendRequest<Full<Bytes>>>,
+    /// Whether the last request has got a connection, and so may have reached the server.
+    has_connected: bool,
 }
 
 impl HttpSession {
@@ -169,7 +173,27 @@ impl HttpSession {
         self.connection.rejection_error(status, message)
     }
 
-    /// Sends a request and waits for the response headers.
+    pub(crate) fn rejection_for_body(
+        &self,
+        status: u16,
+        code: Option<FailureCode>,
+        body: &[u8],
+    ) -> ConnectionError {
+        let message =
+            proxy_limit_message(status, code, body).unwrap_or_else(|| error_message(body));
+        self.rejection_error(status, &message)
+    }
+
+    pub(crate) fn has_connected(&self) -> bool {
+        self.has_connected
+    }
+
+    /// Makes the next request open a new connection.
+    pub(crate) fn disconnect(&mut self) {
+        self.sender = None;
+    }
+
+    /// Sends a request once, and waits for the response headers. [`crate::retry`] has the methods that repeat it.
     ///
     /// # Errors
     /// When the response does not arrive in time, or is a web page.
@@ -210,10 +234,12 @@ impl HttpSession {
         body: Bytes,
         time_limit: Duration,
     ) -> Result<Response<Incoming>, ConnectionError> {
+        self.has_connected = false;
         let request = self.connection.build_request(method, path, headers, body);
         let request = request.map_err(|error| self.unreachable_error(error))?;
         let cached_sender = self.sender.take().filter(|sender| !sender.is_closed());
         let connection = &self.connection;
+        let has_connected = &mut self.has_connected;
         let round_trip = async {
             let mut sender = match cached_sender {
                 Some(sender) => sender,
@@ -221,6 +247,7 @@ impl HttpSession {
             };
             let ready = sender.ready().await;
             ready.map_err(|error| connection.unreachable_error(error))?;
+            *has_connected = true;
             let response = sender.send_request(request).await;
             let response = response.map_err(|error| connection.unreachable_error(error))?;
             Ok::<_, ConnectionError>((response, sender))
@@ -232,7 +259,11 @@ impl HttpSession {
             self.unreachable_error(format!("no response within {} s", time_limit.as_secs()))
         })??;
         self.connection.refuse_web_page(&response)?;
-        self.sender = Some(sender);
+
+        // A server may close a connection whose request it has not read.
+        if response.status() != TOO_LARGE {
+            self.sender = Some(sender);
+        }
         Ok(response)
     }
 
@@ -245,26 +276,25 @@ impl HttpSession {
         &mut self,
         form: String,
         time_limit: Duration,
+        repetition: Repetition,
     ) -> Result<QueryResponse, ConnectionError> {
-        let response = self.send_query(form, time_limit)?;
-        self.read_query_response(response)
+        let response = self.send_query(form, time_limit, repetition)?;
+        self.decode_query_response(response)
     }
 
-    /// Reads the response to [`HttpSession::send_query`].
+    /// Decodes the response to [`HttpSession::send_query`].
     ///
     /// # Errors
     /// When it has a failure status, or is not the JSON of `/query`.
-    pub fn read_query_response(
-        &mut self,
-        response: HttpResponse,
+    pub fn decode_query_response(
+        &self,
+        response: WholeResponse,
     ) -> Result<QueryResponse, ConnectionError> {
-        let body = self.check_status(response)?;
-        let body = self.read_to_end(body)?;
-        QueryResponse::decode(body)
+        QueryResponse::decode(self.check_whole(response)?)
             .ok_or_else(|| self.connection.unexpected_response_error("a query result"))
     }
 
-    /// As [`HttpSession::query`], but only waits for the response headers.
+    /// As [`HttpSession::query`], but returns a response of any status.
     ///
     /// # Errors
     /// When the response does not arrive in time.
@@ -272,9 +302,12 @@ impl HttpSession {
         &mut self,
         form: String,
         time_limit: Duration,
-    ) -> Result<HttpResponse, ConnectionError> {
-        let body = form.into();
-        self.send(Method::POST, "/query", FORM_CONTENT_TYPE, body, time_limit)
+        repetition: Repetition,
+    ) -> Result<WholeResponse, ConnectionError> {
+        let request = RepeatableRequest::safe(Method::POST, "/query", time_limit)
+            .with_body(FORM_CONTENT_TYPE, form.into())
+            .with_repetition(repetition);
+        self.fetch(&request)
     }
 
     /// Passes the bytes of a response to `on_chunk` as they arrive.
@@ -345,7 +378,7 @@ impl HttpSession {
     /// The error for a response with a failure status, with the node's message.
     pub fn read_rejection(&mut self, response: HttpResponse) -> ConnectionError {
         match self.read_to_end(response.body) {
-            Ok(body) => self.rejection_error(response.status, &error_message(&body)),
+            Ok(body) => self.rejection_for_body(response.status, response.code, &body),
             Err(error) => error,
         }
     }
@@ -361,7 +394,7 @@ pub fn content_type(headers: &HeaderMap) -> String {
 }
 
 /// The message in the body of a failure response, in the form of InfluxDB 1.x or 2.x.
-fn error_message(body: &[u8]) -> String {
+pub(crate) fn error_message(body: &[u8]) -> String {
     let value: Option<Value> = serde_json::from_slice(body).ok();
     let message = value.and_then(|value| {
         let message = value["error"].as_str().or(value["message"].as_str());
@@ -460,15 +493,10 @@ impl Connection {
             return Ok(self.clone().with_token(PLACEHOLDER_TOKEN));
         }
         let mut session = self.session()?;
-        let response = session.send_with_headers(
-            Method::POST,
-            "/api/v2/signin",
-            &[],
-            Bytes::new(),
-            time_limit,
-        )?;
+        let sign_in = RepeatableRequest::safe(Method::POST, "/api/v2/signin", time_limit);
+        let response = session.fetch(&sign_in)?;
         // A token that serves as the password opens no session, and needs none.
-        let cookie = response.headers().get(SET_COOKIE);
+        let cookie = response.headers.get(SET_COOKIE);
         let cookie = cookie.and_then(|cookie| cookie.to_str().ok()?.split(';').next());
         let header = cookie.map(|cookie| ("cookie", cookie.to_string()));
         Ok(Self {
@@ -581,6 +609,7 @@ impl Connection {
             connection,
             runtime: self.build_runtime()?,
             sender: None,
+            has_connected: false,
         })
     }
 
@@ -592,7 +621,7 @@ impl Connection {
     }
 
     /// Sends a request, with a JSON body if there is one, and returns the JSON response, which is null if it is empty.
-    /// Waits for up to `time_limit`.
+    /// Waits for up to `time_limit`. Only `GET` counts as safe to repeat.
     ///
     /// # Errors
     /// When the node does not respond in time, rejects the request, or sends something else than JSON.
@@ -603,11 +632,34 @@ impl Connection {
         body: Option<&Value>,
         time_limit: Duration,
     ) -> Result<Value, ConnectionError> {
-        let mut session = self.session()?;
+        let repetition = if method == Method::GET {
+            Repetition::Safe
+        } else {
+            Repetition::Unsafe
+        };
+        self.request_json_with(repetition, method, path, body, time_limit)
+    }
+
+    /// As [`Connection::request_json`], but the caller says whether the request may be repeated.
+    ///
+    /// # Errors
+    /// See [`Connection::request_json`].
+    pub fn request_json_with(
+        &self,
+        repetition: Repetition,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+        time_limit: Duration,
+    ) -> Result<Value, ConnectionError> {
         let body = body.map(Value::to_string).unwrap_or_default();
-        let response = session.send(method, path, "application/json", body.into(), time_limit)?;
-        let body = session.check_status(response)?;
-        let response_body = session.read_to_end(body)?;
+        let request = RepeatableRequest::safe(method, path, time_limit)
+            .with_body("application/json", body.into())
+            .with_repetition(repetition);
+
+        let mut session = self.session()?;
+        let response = session.fetch(&request)?;
+        let response_body = session.check_whole(response)?;
         if response_body.is_empty() {
             return Ok(Value::Null);
         }

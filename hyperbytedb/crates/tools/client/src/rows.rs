@@ -6,6 +6,7 @@ use std::time::Duration;
 use serde_json::{Deserializer, Value, json};
 
 use super::connection::{ConnectionError, HttpSession, encode_parameter};
+use super::retry::Repetition;
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -103,7 +104,7 @@ impl ResultRow {
     }
 }
 
-/// Executes a statement and returns all of its rows.
+/// Executes a statement that is safe to repeat, and returns all of its rows.
 ///
 /// # Errors
 /// When the server is unreachable or rejects the statement. The error includes the statement.
@@ -111,7 +112,20 @@ pub fn query_rows(
     session: &mut HttpSession,
     statement: &str,
 ) -> Result<Vec<ResultRow>, ConnectionError> {
-    let response = session.query(format!("q={}", encode_parameter(statement)), QUERY_TIMEOUT)?;
+    query_rows_with(Repetition::Safe, session, statement)
+}
+
+/// As [`query_rows`], but the caller says whether the statement may be repeated.
+///
+/// # Errors
+/// See [`query_rows`].
+pub fn query_rows_with(
+    repetition: Repetition,
+    session: &mut HttpSession,
+    statement: &str,
+) -> Result<Vec<ResultRow>, ConnectionError> {
+    let form = format!("q={}", encode_parameter(statement));
+    let response = session.query(form, QUERY_TIMEOUT, repetition)?;
     response.rows(statement)
 }
 

@@ -11,13 +11,13 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use bytes::Bytes;
 use clap::{Args, Subcommand};
-use client::connection::{Connection, HttpSession, encode_parameter};
+use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
 use client::output::{
     CommandError, format_bytes, format_count, format_time, print, print_json, report_outcome, warn,
 };
 use client::progress::ProgressDisplay;
+use client::retry::{RepeatableRequest, Repetition};
 use crossbeam_channel::Sender;
 use file_store::StoreError;
 use hyper::Method;
@@ -131,13 +131,13 @@ pub(crate) fn create_backup(
         None => "/api/v1/backup".to_string(),
         Some(name) => format!("/api/v1/backup?database={name}"),
     };
-    let response = session.send(Method::POST, &path, "", Bytes::new(), START_TIMEOUT)?;
-    let body = session.check_status(response)?;
+    // The node ends a backup by itself if its response was lost.
+    let response = session.fetch(&RepeatableRequest::safe(Method::POST, &path, START_TIMEOUT))?;
     let StartedBackup {
         id,
         manifest,
         warning,
-    } = storage::parse_stored_json(&session.read_to_end(body)?)?;
+    } = storage::parse_stored_json(&session.check_whole(response)?)?;
 
     if let Some(warning) = &warning {
         warn(&format!(
@@ -162,8 +162,13 @@ pub(crate) fn create_backup(
     }
 
     let path = format!("/api/v1/backup?id={id}&copied={}", result.is_ok());
+    let mut end = RepeatableRequest::safe(Method::DELETE, &path, FILE_TIMEOUT);
+    if result.is_err() {
+        // The copy may have waited for the node long enough already.
+        end.repetition = Repetition::Never;
+    }
     // If this fails, the node ends the backup by itself after a while.
-    let _ignored = session.send(Method::DELETE, &path, "", Bytes::new(), FILE_TIMEOUT);
+    let _ignored = session.fetch(&end);
 
     let (files_copied, bytes_copied) = result?;
     match command.keep {
@@ -250,19 +255,25 @@ fn download_file(
     destination: &Path,
     rate_limit: &RateLimit,
 ) -> Result<bool, CommandError> {
-    let mut out = ChecksumWriter::new(SyncingFile::create(destination)?);
     let name = encode_parameter(&file.path);
     let path = format!("/api/v1/backup?id={id}&file={name}");
-    let response = session.send(Method::GET, &path, "", Bytes::new(), FILE_TIMEOUT)?;
-    if response.status == 404 {
-        return Err(UNKNOWN_BACKUP.into());
-    }
+    let request = RepeatableRequest::safe(Method::GET, &path, FILE_TIMEOUT);
+    let out = session.exchange(&request, |session, response| {
+        if response.status == 404 {
+            return Err(ConnectionError::Rejected(UNKNOWN_BACKUP.to_string()));
+        }
 
-    let body = session.check_status(response)?;
-    session.read_body(body, &mut |bytes| {
-        rate_limit.wait(bytes.len());
-        out.write_all(bytes)
+        let body = session.check_status(response)?;
+        let copy = SyncingFile::create(destination)
+            .map_err(|error| ConnectionError::Rejected(error.to_string()))?;
+        let mut out = ChecksumWriter::new(copy);
+        session.read_body(body, &mut |bytes| {
+            rate_limit.wait(bytes.len());
+            out.write_all(bytes)
+        })?;
+        Ok(out)
     })?;
+
     let (copy, checksums) = out.finish();
     copy.finish()?;
     let length = fs::metadata(destination)?.len();

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use client::connection::{Connection, ConnectionError};
 use client::output::{format_count, print, print_json, report_outcome};
+use client::retry::Repetition;
 use hyper::Method;
 use serde_json::{Value, json};
 
@@ -53,7 +54,8 @@ fn compact(command: &CompactCommand) -> Result<(), ConnectionError> {
     let body = json!({ "db": command.db, "rp": command.policy, "wait_secs": wait_secs });
 
     let (response, is_done) = loop {
-        let response = connection.request_json(
+        let response = connection.request_json_with(
+            Repetition::Safe,
             Method::POST,
             "/api/v1/compact",
             Some(&body),

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use clap::Args;
 use client::connection::{Connection, ConnectionError, encode_parameter};
 use client::output::{report_outcome, warn};
+use client::retry::Repetition;
 use hyper::Method;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
@@ -49,7 +50,11 @@ fn write_sample_data(command: &DemoCommand) -> Result<(), ConnectionError> {
         "CREATE DATABASE {}",
         influxql::quote_ident(&command.database)
     );
-    session.query(format!("q={}", encode_parameter(&create)), REQUEST_TIMEOUT)?;
+    session.query(
+        format!("q={}", encode_parameter(&create)),
+        REQUEST_TIMEOUT,
+        Repetition::Never,
+    )?;
     warn(&announcement(command));
     let database = encode_parameter(&command.database);
     let policy = encode_parameter(command.policy.as_deref().unwrap_or_default());

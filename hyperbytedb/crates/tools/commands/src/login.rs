@@ -12,6 +12,7 @@ use clap::Args;
 use client::connection::{Connection, ConnectionError, FIRST_ADMIN_ADVICE};
 use client::login::{self, Credentials, StoredLogin};
 use client::output::{CommandError, print, report_outcome, warn};
+use client::retry::Repetition;
 use client::server_url::{DEFAULT_URL, parse_database_url};
 use hyper::Method;
 use serde::Deserialize;
@@ -254,7 +255,13 @@ fn check_credentials(
 }
 
 fn fetch_session_state(connection: &Connection) -> Result<SessionState, ConnectionError> {
-    let response = connection.request_json(Method::GET, SESSION_PATH, None, REQUEST_TIMEOUT)?;
+    let response = connection.request_json_with(
+        Repetition::Never,
+        Method::GET,
+        SESSION_PATH,
+        None,
+        REQUEST_TIMEOUT,
+    )?;
     serde_json::from_value(response)
         .map_err(|_| connection.unexpected_response_error("that of a node"))
 }
@@ -271,7 +278,13 @@ fn is_also_on_localhost(anonymous: &Connection) -> bool {
 
     let fetch_start = |connection: &Connection| {
         let state = connection
-            .request_json(Method::GET, "/ready", None, PROBE_TIMEOUT)
+            .request_json_with(
+                Repetition::Never,
+                Method::GET,
+                "/ready",
+                None,
+                PROBE_TIMEOUT,
+            )
             .ok()?;
         state["started"].as_str().map(str::to_string)
     };

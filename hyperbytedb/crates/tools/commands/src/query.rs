@@ -10,6 +10,7 @@ use client::output::{
     CommandError, EXIT_MISCONFIGURED, escape_line, fail, format_table, format_value, print,
     print_raw, report_outcome, truncate_lines,
 };
+use client::retry::Repetition;
 use console::Term;
 use file_formats::csv::format_series;
 use influxql::ast::Statement;
@@ -172,7 +173,10 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
     }
 
     command.connection.announce_node_for(&text);
-    let response = command.connection.session()?.query(form, QUERY_TIMEOUT);
+    let response = command
+        .connection
+        .session()?
+        .query(form, QUERY_TIMEOUT, Repetition::Never);
     let response = response.map_err(|error| with_language_hint(error, &text))?;
     let document = &response.document;
 

@@ -20,7 +20,8 @@ use client::connection::{
     Connection, ConnectionError, FORM_CONTENT_TYPE, StreamingError, StreamingRequest,
 };
 use client::output::{escape_multiline, warn};
-use client::rows::query_rows;
+use client::retry::Repetition;
+use client::rows::query_rows_with;
 use client::server_url::parse_database_url;
 use hyper::Method;
 use influxql::quote_ident;
@@ -261,7 +262,7 @@ impl Shell {
     fn use_database(&mut self, database: String, policy: Option<String>) -> Result<(), ShellError> {
         let mut session = self.connection.session()?;
         let mut lists = |statement: &str, name: &str| {
-            let rows = query_rows(&mut session, statement)?;
+            let rows = query_rows_with(Repetition::Never, &mut session, statement)?;
             Ok::<_, ConnectionError>(rows.iter().any(|row| row.text("name") == name))
         };
         if !lists("SHOW DATABASES", &database)? {

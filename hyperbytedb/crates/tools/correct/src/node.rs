@@ -2,15 +2,12 @@
 
 use std::io;
 use std::rc::Rc;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat};
-use client::connection::{
-    Connection, ConnectionError, HttpResponse, HttpSession, encode_parameter,
-};
-use client::output::{escape_line, warn};
+use client::body_limit::{BodyLimit, TOO_LARGE};
+use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
+use client::retry::{RepeatableRequest, WholeResponse};
 use correction_protocol::{
     DatabaseDescription, PointsLine, Series, SeriesPoints, Step, StepReport,
 };
@@ -24,13 +21,8 @@ use crate::error::{CorrectError, Result};
 use crate::point::{Fields, Point};
 use crate::statement::TagFilter;
 
-/// For how long a request that has failed is sent again.
-const RETRY_PERIOD: Duration = Duration::from_secs(60);
-/// The time for all attempts together. The manual promises an end within a minute and a half.
+/// The time for all attempts of a request together. The manual promises an end within a minute and a half.
 const TIME_LIMIT: Duration = Duration::from_secs(85);
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// The first attempt also fails if the node has just closed an idle connection, which is not worth a message.
-const FAILURES_BEFORE_NOTICE: u32 = 2;
 /// A filter only saves time, and a proxy may refuse a long URL.
 const MAX_FILTER_BYTES: usize = 3000;
 const MAX_LINE_BYTES: usize = 256 << 20;
@@ -50,8 +42,7 @@ pub struct Selection<'a> {
 pub struct Node {
     session: HttpSession,
     database: String,
-    /// Until then, silence more likely means a wrong address than a restart.
-    has_answered: bool,
+    body_limit: BodyLimit,
 }
 
 impl Node {
@@ -59,29 +50,26 @@ impl Node {
         Ok(Self {
             session: connection.session()?,
             database: database.to_string(),
-            has_answered: false,
+            body_limit: BodyLimit::default(),
         })
     }
 
     pub fn describe(&mut self) -> Result<DatabaseDescription> {
         let path = format!("/api/v1/correct?db={}", encode_parameter(&self.database));
-        let response = self.send(&Method::GET, &path, &Bytes::new())?;
+        let response = self.session.fetch(&request(Method::GET, &path))?;
 
         if !matches!(response.status, 404 | 405) {
             return Ok(self.read_json(response, "the description of a database")?);
         }
 
         let url = self.session.connection().redacted_url();
-        Err(match self.session.read_rejection(response) {
-            ConnectionError::Rejected(message) if message.contains("database not found") => {
-                CorrectError::NoDatabase {
-                    url,
-                    database: quote_ident(&self.database),
-                }
-            }
-            ConnectionError::Rejected(_) => CorrectError::OldNode(url),
-            other => other.into(),
-        })
+        if String::from_utf8_lossy(&response.body).contains("database not found") {
+            return Err(CorrectError::NoDatabase {
+                url,
+                database: quote_ident(&self.database),
+            });
+        }
+        Err(CorrectError::OldNode(url))
     }
 
     /// Runs a step, after a flush if `flushes` is true. Returns `None` if the node wants smaller steps.
@@ -102,8 +90,19 @@ impl Node {
         }
         let body = serde_json::to_vec(step).expect("a step has only strings and numbers");
 
-        let response = self.send(&Method::POST, &path, &body.into())?;
-        if response.status == 413 && step.changes.len() > 1 {
+        let bytes = body.len();
+        let is_divisible = step.changes.len() > 1;
+        if is_divisible && bytes > self.body_limit.max_bytes() {
+            return Ok(None);
+        }
+
+        let request = request(Method::POST, &path).with_body("application/json", body.into());
+        let response = self.session.fetch(&request)?;
+        if is_divisible && response.status == TOO_LARGE {
+            // The node also refuses a step that is slow to look up, which says nothing about the next one.
+            if response.code.is_none() {
+                self.body_limit.record_refusal(bytes);
+            }
             return Ok(None);
         }
 
@@ -126,7 +125,7 @@ impl Node {
         on_points: &mut OnPoints<'_>,
     ) -> Result<()> {
         let path = export_path(&self.database, selection);
-        let response = self.send(&Method::GET, &path, &Bytes::new())?;
+        let response = self.session.start(&request(Method::GET, &path))?;
         let body = self.session.check_status(response)?;
 
         let connection = self.session.connection().clone();
@@ -154,58 +153,24 @@ impl Node {
     }
 
     fn read_json<T: DeserializeOwned>(
-        &mut self,
-        response: HttpResponse,
+        &self,
+        response: WholeResponse,
         expected: &str,
     ) -> Result<T, ConnectionError> {
-        let body = self.session.check_status(response)?;
-        let bytes = self.session.read_to_end(body)?;
+        let bytes = self.session.check_whole(response)?;
         serde_json::from_slice(&bytes).map_err(|_| {
             self.session
                 .connection()
                 .unexpected_response_error(expected)
         })
     }
+}
 
-    /// Repeats a request while the node, or a proxy in front of it, is unavailable. All requests are safe to repeat.
-    fn send(
-        &mut self,
-        method: &Method,
-        path: &str,
-        body: &Bytes,
-    ) -> Result<HttpResponse, ConnectionError> {
-        let started_at = Instant::now();
-        let mut failures = 0;
-        loop {
-            let time_left = TIME_LIMIT.saturating_sub(started_at.elapsed());
-            let response = self.session.send(
-                method.clone(),
-                path,
-                "application/json",
-                body.clone(),
-                time_left,
-            );
-            self.has_answered |= response.is_ok();
-
-            let error = match response {
-                Ok(response) if matches!(response.status, 429 | 502..=504) => {
-                    self.session.read_rejection(response)
-                }
-                Err(error @ ConnectionError::Unreachable { .. }) if self.has_answered => error,
-                other => return other,
-            };
-            if started_at.elapsed() >= RETRY_PERIOD {
-                return Err(error);
-            }
-
-            failures += 1;
-            if failures == FAILURES_BEFORE_NOTICE {
-                warn(&escape_line(&format!(
-                    "{error}; trying again for up to a minute"
-                )));
-            }
-            sleep(RETRY_PAUSE);
-        }
+/// All requests of a correction are safe to repeat.
+fn request(method: Method, path: &str) -> RepeatableRequest<'_> {
+    RepeatableRequest {
+        has_deadline: true,
+        ..RepeatableRequest::safe(method, path, TIME_LIMIT)
     }
 }
 

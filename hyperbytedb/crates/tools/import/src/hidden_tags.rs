@@ -10,13 +10,13 @@ use bytes::Bytes;
 use client::connection::{ConnectionError, HttpSession, encode_parameter, is_access_denied};
 use client::failure::is_missing_or_denied;
 use client::output::{CommandError, warn};
-use client::retry::write_with_retry;
+use client::retry::Repetition;
 use client::rows::ResultRow;
+use client::write::write_with_retry;
 use file_formats::{CsvError, CsvPlan};
 use influxql::quote_ident;
 
 use super::ImportCommand;
-use super::send::BackoffNotice;
 
 const MEASUREMENTS_PER_REQUEST: usize = 100;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -81,15 +81,7 @@ fn wait_for_node(command: &ImportCommand, database: &str) -> Result<(), Connecti
     );
 
     let mut session = command.connection.session()?;
-    let notice = BackoffNotice::default();
-    let on_backoff = |reason: &str| notice.report(reason);
-    write_with_retry(
-        &mut session,
-        &path,
-        "text/plain",
-        &Bytes::new(),
-        &on_backoff,
-    )?;
+    write_with_retry(&mut session, &path, "text/plain", &Bytes::new())?;
     Ok(())
 }
 
@@ -151,13 +143,13 @@ fn query_if_allowed(
     session: &mut HttpSession,
     form: String,
 ) -> Result<Option<Vec<ResultRow>>, ConnectionError> {
-    let response = session.send_query(form, QUERY_TIMEOUT)?;
+    let response = session.send_query(form, QUERY_TIMEOUT, Repetition::Never)?;
     if is_access_denied(response.status) {
         return Ok(None);
     }
 
     match session
-        .read_query_response(response)?
+        .decode_query_response(response)?
         .rows("listing the keys")
     {
         Err(error) if is_missing_or_denied(&error.to_string()) => Ok(None),

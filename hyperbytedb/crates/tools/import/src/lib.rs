@@ -54,7 +54,7 @@ use send::{ImportState, send_all};
 use summary::CsvSummary;
 
 pub use bucket::{BucketWrite, InputFormat};
-pub use client::retry::WriteResponse;
+pub use client::write::WriteResponse;
 pub use hidden_tags::TagLookup;
 pub use joined::{InputPart, SkippedLines};
 pub use statements::execute;

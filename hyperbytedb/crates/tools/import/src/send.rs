@@ -3,10 +3,10 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use client::body_limit::{BodyLimit, TOO_LARGE};
 use client::connection::{Connection, ConnectionError};
 use client::failure::{FailureCode, parse_rejected_count};
-use client::output::warn;
-use client::retry::{WriteResponse, write_with_retry};
+use client::write::{WriteResponse, write_with_retry};
 use crossbeam_channel::Receiver;
 use parking_lot::Mutex;
 
@@ -49,24 +49,7 @@ pub struct ImportState {
     pub completion: CompletionTracker,
     /// The error that aborted the import.
     pub fatal_error: Mutex<Option<ConnectionError>>,
-    backoff: BackoffNotice,
-}
-
-/// Says why the node delays writes. It holds the last reason, so that it does not repeat it.
-#[derive(Default)]
-pub struct BackoffNotice(Mutex<String>);
-
-impl BackoffNotice {
-    pub fn report(&self, reason: &str) {
-        let mut last_reason = self.0.lock();
-        if *last_reason != reason {
-            warn(&format!(
-                "the node is not accepting writes, retrying: {}",
-                reason.trim()
-            ));
-            *last_reason = reason.to_string();
-        }
-    }
+    body_limit: BodyLimit,
 }
 
 impl ImportState {
@@ -77,7 +60,7 @@ impl ImportState {
             rejections: Mutex::default(),
             completion,
             fatal_error: Mutex::new(None),
-            backoff: BackoffNotice::default(),
+            body_limit: BodyLimit::default(),
         }
     }
 
@@ -108,10 +91,8 @@ pub fn send_all(
     shared: &ImportState,
 ) {
     let result = connection.session().and_then(|mut session| {
-        let on_backoff = |reason: &str| shared.backoff.report(reason);
-        let mut post = |path: &str, body: &Bytes| {
-            write_with_retry(&mut session, path, media_type, body, &on_backoff)
-        };
+        let mut post =
+            |path: &str, body: &Bytes| write_with_retry(&mut session, path, media_type, body);
         let post = &mut post;
         let mut sender = BatchSender { post, shared };
         queue.iter().try_for_each(|batch| sender.send(batch))
@@ -168,13 +149,21 @@ impl BatchSender<'_> {
         let last = lines.last().unwrap_or(first);
 
         let body = text.slice(start..last.end);
-        let response = (self.post)(path, &body)?;
-
         let count = lines.len() as u64;
+        if count > 1 && body.len() > self.shared.body_limit.max_bytes() {
+            return self.write_halves(path, text, lines, start);
+        }
+
+        let response = (self.post)(path, &body)?;
+        if count > 1 && response.status == TOO_LARGE {
+            self.shared.body_limit.record_refusal(body.len());
+            return self.write_halves(path, text, lines, start);
+        }
+
         let is_v1 = !path.starts_with(BUCKET_PATH);
         let rejected_count = match response.status {
             204 => 0,
-            413 => count,
+            TOO_LARGE => count,
             // In a partial write, the node stores the valid lines of the request.
             400 if is_v1 && response.code.concerns_lines() => {
                 let reported_count = response
@@ -196,14 +185,8 @@ impl BatchSender<'_> {
 
         // Split even if all lines were rejected with parse errors, since each line has its own reason.
         let is_mixed = rejected_count < count || response.code == FailureCode::Malformed;
-        let should_split = rejected_count > 0
-            && count > 1
-            && (response.status == 413 || is_mixed && self.should_bisect());
-        if should_split {
-            let (first_half, second_half) = lines.split_at(lines.len() / 2);
-            let middle = first_half.last().map_or(start, |line| line.end);
-            self.write_lines(path, text, first_half, start)?;
-            return self.write_lines(path, text, second_half, middle);
+        if rejected_count > 0 && count > 1 && is_mixed && self.should_bisect() {
+            return self.write_halves(path, text, lines, start);
         }
 
         self.shared
@@ -220,6 +203,19 @@ impl BatchSender<'_> {
             rejected_count,
             &body,
         )
+    }
+
+    fn write_halves(
+        &mut self,
+        path: &str,
+        text: &Bytes,
+        lines: &[BatchLine],
+        start: usize,
+    ) -> Result<(), ConnectionError> {
+        let (first_half, second_half) = lines.split_at(lines.len() / 2);
+        let middle = first_half.last().map_or(start, |line| line.end);
+        self.write_lines(path, text, first_half, start)?;
+        self.write_lines(path, text, second_half, middle)
     }
 
     fn should_bisect(&self) -> bool {

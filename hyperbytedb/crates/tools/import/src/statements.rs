@@ -2,6 +2,7 @@
 
 use client::connection::{ConnectionError, HttpSession, encode_parameter};
 use client::failure::FailureCode;
+use client::retry::Repetition;
 use influxql::ast::{CreateDatabase, Statement};
 use influxql::{format_duration, parse_statement, quote_ident};
 
@@ -47,13 +48,27 @@ fn execute_for_error(
     session.connection().announce_node_for(statement);
 
     let form = format!("q={}", encode_parameter(statement));
-    let response = session.send_query(form, STATEMENT_TIMEOUT)?;
+    let response = session.send_query(form, STATEMENT_TIMEOUT, repetition(statement))?;
     let sent_code = response.code;
-    let response = session.read_query_response(response)?;
+    let response = session.decode_query_response(response)?;
     Ok(response.error().map(|message| StatementFailure {
         code: FailureCode::for_statement(sent_code, message),
         message: message.to_string(),
     }))
+}
+
+/// A file may contain any statement. Creating something twice is harmless, because it then exists already.
+fn repetition(statement: &str) -> Repetition {
+    match parse_statement(statement) {
+        Ok(
+            Statement::CreateContinuousQuery(_)
+            | Statement::CreateDatabase(_)
+            | Statement::CreateRetentionPolicy(_)
+            | Statement::CreateSubscription(_)
+            | Statement::CreateUser(_),
+        ) => Repetition::Safe,
+        _ => Repetition::Unsafe,
+    }
 }
 
 /// The policy in a `CREATE DATABASE` statement.

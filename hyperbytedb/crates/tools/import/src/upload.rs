@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use clap::{Args, Command, FromArgMatches};
 use client::output::CommandError;
-use client::retry::WriteResponse;
+use client::write::WriteResponse;
 use file_formats::csv::{BatchDuplicates, TablePreview};
 use points::{Batch, DecodeOptions};
 use serde::Serialize;

@@ -139,7 +139,12 @@ pub fn run(
         // An interrupted `finish` may have started it already.
         if !backfill_of(status, query).is_some_and(is_running) {
             let result = query_rows(&mut api.session, &backfill_statement(query, since_ns));
-            failures.extend(result.err().map(|error| error.to_string()));
+            // A request that was repeated is refused if its first attempt has started the backfill.
+            if let Err(error) = result
+                && !backfill_of(&api.status(None)?, query).is_some_and(is_running)
+            {
+                failures.push(error.to_string());
+            }
         }
     }
     failures.extend(wait_for_backfills(api, queries)?);

@@ -4,10 +4,11 @@ use clap::Args;
 use client::output::{
     CommandError, PartialFailure, escape_line, format_count, format_time, print, shell_quote, warn,
 };
-use migration_protocol::{CloseRequest, MigrationStatus, SyncResponse};
+use migration_protocol::{MigrationStatus, SyncResponse};
 use storage::migration::ValueOutcome;
 
 use super::node_api::NodeApi;
+use super::removal::{PointRemover, RemovalOptions};
 use super::run::{MigrationRun, now_ns};
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, ReadOptions, SourceOptions, recorded_url};
@@ -40,6 +41,8 @@ pub struct FinishCommand {
     skip: Vec<SchemaPart>,
     #[command(flatten)]
     file: StateFileArgs,
+    #[command(flatten)]
+    removal: RemovalOptions,
     /// Number of shards to read in parallel (default: the number of CPUs)
     #[arg(long)]
     workers: Option<usize>,
@@ -75,7 +78,7 @@ impl CancelCommand {
         self.target.connection().announce_node();
         let mut api = NodeApi::new(&self.target.connection())?;
         let status = api.status(None)?;
-        api.call::<()>("close", &CloseRequest { is_finished: false })?;
+        api.close(false)?;
 
         print(
             "migration cancelled; copied data is kept and is now treated as written on this node\n",
@@ -265,6 +268,7 @@ impl FinishCommand {
             args,
             source: &source,
             workers: self.workers,
+            remover: &PointRemover::new(&self.removal, &self.file.state),
             mode: JobMode::Final,
             is_forced: self.no_clients,
             replaces_copies: self.force || self.no_clients,
@@ -360,7 +364,7 @@ impl FinishCommand {
         }
         failures.iter().for_each(|failure| warn(failure));
         if failures.is_empty() || self.force {
-            api.call::<()>("close", &CloseRequest { is_finished: true })?;
+            api.close(true)?;
         }
         if failures.is_empty() {
             return Ok(());

@@ -5,9 +5,9 @@
 //! run can be repeated, or killed at any point.
 //!
 //! A run sends the source's schema to the node (`schema`) and divides each retention policy into time ranges
-//! (`ranges`). It compares every range with the node, and copies those that differ (`worker`, `verification`). No result
-//! of an earlier comparison is trusted, so `finish` is a run of its own, followed by the close. The state file holds
-//! only the last run's report and options.
+//! (`ranges`). It compares every range with the node, and copies those that differ (`worker`, `verification`). It saves
+//! whatever it removes from the node (`removal`). No result of an earlier comparison is trusted, so `finish` is a run of
+//! its own, followed by the close. The state file holds only the last run's report and options.
 
 mod absent;
 mod arguments;
@@ -17,10 +17,12 @@ mod continuous_queries;
 mod finish;
 mod losses;
 mod node_api;
+mod other_server;
 mod plan;
 mod ranges;
 mod reading;
 mod recreated;
+mod removal;
 mod report;
 mod restore;
 mod run;
@@ -47,7 +49,7 @@ use migration_protocol::MigrationStatus;
 use url::Url;
 
 use node_api::NodeApi;
-pub use restore::{BackupRestore, RestoreSelection};
+pub use restore::{BackupRestore, RestoreSelection, close_restore};
 use selection::MigrationSelection;
 pub use shadow::ShadowCommand;
 use source::SourceOptions;
@@ -72,7 +74,7 @@ enum MigrateSubcommand {
     ///
     /// You can repeat a run. Each run applies the changes that were made in InfluxDB, including deletes, and never
     /// reverts changes that clients made on the node. If InfluxDB has dropped a whole database, the node keeps it,
-    /// unless --db names that database.
+    /// unless --db names that database. Points that a run removes from the node are saved in a file first.
     ///
     /// The exit status is 3 if something could not be read or created, and 5 if values are missing or different.
     Run(run::RunCommand),

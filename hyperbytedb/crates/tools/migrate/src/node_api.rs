@@ -3,25 +3,29 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::connection::{Connection, HttpSession};
-use client::output::{CommandError, warn};
+use client::body_limit::{BodyLimit, TOO_LARGE};
+use client::connection::{
+    Connection, ConnectionError, HttpResponse, HttpSession, encode_parameter,
+};
+use client::output::CommandError;
+use client::point_body::PointBody;
+use client::retry::{RepeatableRequest, Repetition, WholeResponse};
 use hyper::Method;
-use migration_protocol::{MigrationStatus, StatusRequest};
+use migration_protocol::{CloseRequest, MigrationStatus, StatusRequest};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use storage::migration::{BatchComparison, VerifyScope};
 
 /// The request timeout. It is long because the node may read a whole shard before it responds.
-const TIMEOUT: Duration = Duration::from_secs(3600);
-/// The maximum number of attempts per request. Retries cover the few seconds in which a cluster is unavailable after
-/// its leader fails. All operations are safe to retry.
-const MAX_ATTEMPTS: u32 = 30;
+pub const TIMEOUT: Duration = Duration::from_secs(3600);
 /// The timeout of a request that a command can do without.
 const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Like [`NodeApi::status`], but asks only once and does not wait long.
 pub fn try_status(connection: &Connection) -> Result<MigrationStatus, CommandError> {
     let request = serde_json::to_value(StatusRequest::default())?;
-    let status = connection.request_json(
+    let status = connection.request_json_with(
+        Repetition::Never,
         Method::POST,
         "/api/v1/migration/status",
         Some(&request),
@@ -30,9 +34,19 @@ pub fn try_status(connection: &Connection) -> Result<MigrationStatus, CommandErr
     Ok(serde_json::from_value(status)?)
 }
 
+/// The node, or a proxy in front of it, has refused a request for its size.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct TooLarge(pub ConnectionError);
+
+/// Sends one body of points.
+type PostPoints<'a> = dyn FnMut(&mut NodeApi, &Bytes) -> Result<(), CommandError> + 'a;
+
+/// All its operations are safe to repeat.
 pub struct NodeApi {
     pub session: HttpSession,
     url: String,
+    body_limit: BodyLimit,
 }
 
 impl NodeApi {
@@ -40,6 +54,7 @@ impl NodeApi {
         Ok(Self {
             session: connection.session()?,
             url: connection.redacted_url(),
+            body_limit: BodyLimit::default(),
         })
     }
 
@@ -51,30 +66,68 @@ impl NodeApi {
         self.call("status", &request)
     }
 
-    /// Waits until the node has the points that other nodes of its cluster have accepted so far. Warns if it may not.
-    pub fn wait_for_points(&mut self) -> Result<(), CommandError> {
+    /// Waits until the node has the points that other nodes of its cluster have accepted so far. Returns a warning if it
+    /// may not.
+    pub fn wait_for_points(&mut self) -> Result<Option<String>, CommandError> {
         let request = StatusRequest {
             waits_for_points: true,
             ..StatusRequest::default()
         };
         let status: MigrationStatus = self.call("status", &request)?;
-
-        if let Some(warning) = status.delivery_warning {
-            warn(&warning);
-        }
-        Ok(())
+        Ok(status.delivery_warning)
     }
 
     /// Returns true if the node says that authentication is off.
     pub fn is_open_to_anybody(&mut self) -> bool {
-        let mut describe = || -> Result<serde_json::Value, CommandError> {
-            let response =
-                self.session
-                    .send(Method::GET, "/api/v1/session", "", Bytes::new(), TIMEOUT)?;
-            let body = self.session.check_status(response)?;
-            Ok(serde_json::from_slice(&self.session.read_to_end(body)?)?)
-        };
-        describe().is_ok_and(|session| session["authentication"] == false)
+        let connection = self.session.connection();
+        let session = connection.request_json(Method::GET, "/api/v1/session", None, TIMEOUT);
+        session.is_ok_and(|session| session["authentication"] == false)
+    }
+
+    pub fn close(&mut self, is_finished: bool) -> Result<(), CommandError> {
+        let body = serde_json::to_vec(&CloseRequest { is_finished })?;
+        let response = self.fetch("close", body.into())?;
+        let may_be_duplicate = response.may_be_duplicate;
+
+        match self.session.check_whole(response) {
+            Ok(_) => Ok(()),
+            Err(_) if may_be_duplicate && self.status(None)?.closed_ns.is_some() => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Has the node look up the points of a body. `on_result` is called for each part in which they are sent.
+    pub fn compare(
+        &mut self,
+        scope: &VerifyScope,
+        body: PointBody,
+        on_result: &mut dyn FnMut(BatchComparison) -> Result<(), CommandError>,
+    ) -> Result<(), CommandError> {
+        let scope = encode_parameter(&serde_json::to_string(scope)?);
+        let operation = format!("compare?scope={scope}");
+        self.send_points(body, &mut |api, bytes| {
+            on_result(api.post(&operation, bytes.clone())?)
+        })
+    }
+
+    /// Passes a body to `post`, and its halves if that fails with [`TooLarge`].
+    pub fn send_points(
+        &mut self,
+        body: PointBody,
+        post: &mut PostPoints<'_>,
+    ) -> Result<(), CommandError> {
+        if body.bytes.len() <= self.body_limit.max_bytes() || !body.is_divisible() {
+            match post(self, &body.bytes) {
+                Err(error) if error.is::<TooLarge>() && body.is_divisible() => {
+                    self.body_limit.record_refusal(body.bytes.len());
+                }
+                outcome => return outcome,
+            }
+        }
+
+        let [first, second] = body.into_halves();
+        self.send_points(first, post)?;
+        self.send_points(second, post)
     }
 
     pub fn call<T: DeserializeOwned>(
@@ -82,41 +135,53 @@ impl NodeApi {
         operation: &str,
         request: &impl Serialize,
     ) -> Result<T, CommandError> {
-        self.post(operation, &serde_json::to_vec(request)?.into())
+        self.post(operation, serde_json::to_vec(request)?.into())
     }
 
-    pub fn post<T: DeserializeOwned>(
+    /// Passes the response of an operation to `read`, as [`HttpSession::exchange`] does.
+    pub fn stream<T>(
         &mut self,
         operation: &str,
-        body: &Bytes,
+        scope: &VerifyScope,
+        read: impl FnMut(&mut HttpSession, HttpResponse) -> Result<T, ConnectionError>,
+    ) -> Result<T, ConnectionError> {
+        let body = serde_json::to_vec(scope).expect("a scope has only strings and numbers");
+        let path = operation_path(operation);
+        self.session.exchange(&request(&path, body.into()), read)
+    }
+
+    fn post<T: DeserializeOwned>(
+        &mut self,
+        operation: &str,
+        body: Bytes,
     ) -> Result<T, CommandError> {
-        let path = format!("/api/v1/migration/{operation}");
-        let mut attempt = 1;
-        loop {
-            let response = self.session.send(
-                Method::POST,
-                &path,
-                "application/json",
-                body.clone(),
-                TIMEOUT,
-            )?;
-            if response.status == 404 && operation == "status" {
-                let url = &self.url;
-                return Err(format!(
-                    "{url} is not a HyperbyteDB node, or is too old for this command: check --to, or upgrade the node"
-                )
-                .into());
-            }
-            let is_temporary = response.status == 503 && attempt < MAX_ATTEMPTS;
-            match self.session.check_status(response) {
-                Ok(body) => return Ok(serde_json::from_slice(&self.session.read_to_end(body)?)?),
-                Err(error) if is_temporary => {
-                    warn(&format!("the node is unavailable, retrying: {error}"));
-                }
-                Err(error) => return Err(error.into()),
-            }
-            attempt += 1;
-            std::thread::sleep(Duration::from_secs(1));
+        let response = self.fetch(operation, body)?;
+        let status = response.status;
+        if status == 404 && operation == "status" {
+            let url = &self.url;
+            return Err(format!(
+                "{url} is not a HyperbyteDB node, or is too old for this command: check --to, or upgrade the node"
+            )
+            .into());
+        }
+
+        match self.session.check_whole(response) {
+            Ok(body) => Ok(serde_json::from_slice(&body)?),
+            Err(error) if status == TOO_LARGE => Err(TooLarge(error).into()),
+            Err(error) => Err(error.into()),
         }
     }
+
+    fn fetch(&mut self, operation: &str, body: Bytes) -> Result<WholeResponse, ConnectionError> {
+        self.session
+            .fetch(&request(&operation_path(operation), body))
+    }
+}
+
+fn operation_path(operation: &str) -> String {
+    format!("/api/v1/migration/{operation}")
+}
+
+fn request(path: &str, body: Bytes) -> RepeatableRequest<'_> {
+    RepeatableRequest::safe(Method::POST, path, TIMEOUT).with_body("application/json", body)
 }

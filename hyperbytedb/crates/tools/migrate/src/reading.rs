@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 
 use client::output::CommandError;
-use points::{FieldColumn, Table, Values};
+use points::{FieldColumn, Table, TimeSpan, Values};
 
 use super::losses::{DataLoss, EXPIRED, LossSummary};
 use super::source::OpenShard;
@@ -25,6 +25,20 @@ pub struct CopyWindow {
     pub compared_since: i64,
 }
 
+impl CopyWindow {
+    /// All points of a time range, whether or not they have expired.
+    pub fn whole(time: TimeSpan) -> Self {
+        Self {
+            first: time.first,
+            last: time.last,
+            retained_since: i64::MIN,
+            source_retained_since: i64::MIN,
+            expiry_reason: EXPIRED,
+            compared_since: time.first,
+        }
+    }
+}
+
 /// Reads shards and passes the points that the node should store to `on_table`. Returns the losses.
 ///
 /// # Errors
@@ -32,7 +46,7 @@ pub struct CopyWindow {
 pub fn read_shards(
     shards: Vec<OpenShard<'_>>,
     window: CopyWindow,
-    on_table: &mut dyn FnMut(&Table) -> Result<(), CommandError>,
+    on_table: &mut dyn FnMut(Table) -> Result<(), CommandError>,
 ) -> Result<LossSummary, CommandError> {
     let mut losses = LossSummary::default();
     for shard in shards {
@@ -43,7 +57,7 @@ pub fn read_shards(
                 return Ok(());
             };
             split_into_writable(table, &mut losses)
-                .iter()
+                .into_iter()
                 .try_for_each(&mut *on_table)
         })?;
     }

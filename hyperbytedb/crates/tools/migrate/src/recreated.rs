@@ -117,7 +117,7 @@ impl RecreatedDatabases {
             }
             format!(
                 "a run is refused, because it would empty the copy in {:?}: InfluxDB seems to have dropped the \
-                 database {:?}, and created it again",
+                 database {:?} and created it again, or to have let all its earlier shards expire",
                 database.name, database.source_name
             )
         };
@@ -201,7 +201,8 @@ fn explain(
         .iter()
         .map(|shard| (shard, shard.possible_policies(copy)))
         .filter(|(shard, policies)| {
-            let may_have_expired = durations(policies, original, copy)
+            let may_have_expired = durations(shard, policies, original, copy)
+                .into_iter()
                 .any(|duration_ns| shard.earliest_end_ns.saturating_add(duration_ns) < now_ns);
             !policies.is_empty() && !may_have_expired
         })
@@ -225,24 +226,35 @@ fn explain(
     }
 }
 
-/// The finite durations that InfluxDB has given these policies, now or at the last sync.
+/// The finite durations that InfluxDB had given a shard's policies at earlier steps.
+///
+/// A duration that is new may belong to a database that was created again, and then says nothing about the shard. It counts
+/// only if an earlier release has recorded the shard, and the node has a duration of its own.
 fn durations(
+    shard: &RecordedShard,
     policies: &[&str],
     original: &Database,
     copy: &DatabaseStatus,
-) -> impl Iterator<Item = i64> {
-    let current = original
-        .policies
-        .iter()
-        .filter(move |policy| policies.contains(&policy.name.as_str()))
-        .map(|policy| policy.duration);
-    let earlier = policies
-        .iter()
-        .filter_map(move |name| copy.policies.get(*name))
-        .filter(|policy| policy.is_migrated && !policy.has_client_duration)
-        .map(|policy| policy.duration_ns);
+) -> Vec<i64> {
+    let mut durations_ns = shard.durations_ns.clone();
+    for name in policies {
+        let synced = copy
+            .policies
+            .get(*name)
+            .filter(|policy| policy.is_migrated && !policy.has_client_duration);
+        let current = original
+            .policies
+            .iter()
+            .find(|policy| policy.name == *name && shard.durations_ns.is_empty());
 
-    current.chain(earlier).filter(|duration| *duration > 0)
+        let duration_ns = synced
+            .map(|policy| policy.duration_ns)
+            .or(current.map(|policy| policy.duration));
+        durations_ns.extend(duration_ns);
+    }
+
+    durations_ns.retain(|duration_ns| *duration_ns > 0);
+    durations_ns
 }
 
 #[cfg(test)]

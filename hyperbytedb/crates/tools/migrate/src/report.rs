@@ -306,5 +306,10 @@ fn detail_lines(report: &MigrationReport) -> Vec<String> {
             "{unchanged} unchanged: compared, but not copied again"
         ));
     }
+
+    if let Some(endpoints) = &report.endpoints {
+        let files = report.saved.iter();
+        lines.extend(files.flat_map(|file| file.report_lines(&endpoints.to)));
+    }
     lines
 }

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use client::connection::Connection;
-use client::output::{EXIT_PARTIAL, report_outcome};
+use client::output::{CommandError, EXIT_PARTIAL, report_outcome};
 
 use super::finish::CancelCommand;
+use super::node_api::NodeApi;
 use super::run::RunCommand;
 use super::selection::MigrationSelection;
 use super::source::SourceOptions;
@@ -66,4 +67,12 @@ impl BackupRestore<'_> {
         }
         status
     }
+}
+
+/// Closes the migration of a [`BackupRestore`].
+///
+/// # Errors
+/// When the node does not respond, or no migration is open.
+pub fn close_restore(node: &Connection, is_finished: bool) -> Result<(), CommandError> {
+    NodeApi::new(node)?.close(is_finished)
 }

@@ -5,11 +5,9 @@ use std::thread;
 
 use chrono::Utc;
 use clap::Args;
-use client::output::{CommandError, print};
+use client::output::{CommandError, print, warn};
 use client::progress::ProgressDisplay;
-use migration_protocol::{
-    CompleteRequest, DatabaseStatus, MigrationStatus, SyncResponse, is_older,
-};
+use migration_protocol::{CompleteRequest, DatabaseStatus, MigrationStatus, is_older};
 use parking_lot::Mutex;
 use storage::TimeSpan;
 use storage::migration::{ValueOutcome, VerifyScope};
@@ -18,11 +16,12 @@ use super::absent::AbsentDatabases;
 use super::node_api::NodeApi;
 use super::plan::PlanCommand;
 use super::recreated::RecreatedDatabases;
+use super::removal::{PointRemover, RemovalOptions};
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, SourceShard};
 use super::state::{Endpoints, MigrationReport, ReportEntry, StateWriter};
 use super::worker::{JobMode, JobResult, JobTarget, MigrationJob, MigrationWorker};
-use super::{MigrationArgs, StateFileArgs, arguments, ranges, report, schema};
+use super::{MigrationArgs, StateFileArgs, arguments, other_server, ranges, report, schema};
 
 const REMOVAL_WARNING: &str = "if you drop a database in InfluxDB first, leave out its --db, or its copy is removed too; \
      without any --db, all databases are migrated\n";
@@ -46,6 +45,8 @@ struct RunOptions {
 pub struct RunCommand {
     #[command(flatten)]
     options: RunOptions,
+    #[command(flatten)]
+    removal: RemovalOptions,
     /// Treat the source as InfluxDB's current state. This can delete points from the node.
     ///
     /// The run then accepts a source that is older than that of an earlier run, or that seems to come from another
@@ -80,6 +81,7 @@ impl RunCommand {
                 workers: None,
                 dry_run: false,
             },
+            removal: RemovalOptions::in_current_directory(),
             // The node has none of the databases, so this only allows restoring one that was restored and dropped before.
             force: true,
             no_finish_hint: true,
@@ -108,6 +110,7 @@ impl RunCommand {
             args,
             source: &source,
             workers: self.options.workers,
+            remover: &PointRemover::new(&self.removal, &self.options.file.state),
             mode: JobMode::Copy,
             is_forced: self.force,
             replaces_copies: self.force,
@@ -131,6 +134,7 @@ pub struct MigrationRun<'a> {
     pub args: &'a MigrationArgs,
     pub source: &'a MigrationSource,
     pub workers: Option<usize>,
+    pub remover: &'a PointRemover,
     pub mode: JobMode,
     /// Treats the source as InfluxDB's current state.
     pub is_forced: bool,
@@ -168,6 +172,8 @@ impl MigrationRun<'_> {
             request.as_of_ns = self
                 .confirmed_time(api, selection, &status)?
                 .or(request.as_of_ns);
+            request.has_other_values =
+                !self.is_forced && other_server::has_other_values(api, self.source, &status)?;
             let recreated = RecreatedDatabases::find(self.source, &status);
             notes.extend(recreated.guard(
                 &mut request,
@@ -175,7 +181,7 @@ impl MigrationRun<'_> {
                 selections,
                 self.replaces_copies,
             ));
-            let response: SyncResponse = api.call("sync", &request)?;
+            let response = self.remover.sync(api, &mut request, &status)?;
             let run = response
                 .run
                 .ok_or("the node did not start the migration run")?;
@@ -219,7 +225,13 @@ impl MigrationRun<'_> {
             api.call::<()>("complete", &request)?;
         }
         read_problems.extend(problems);
-        let entries = report::build_entries(&jobs, &results, notes, read_problems);
+        let mut entries = report::build_entries(&jobs, &results, notes, read_problems);
+        entries.extend(
+            self.remover
+                .saved_files()
+                .into_iter()
+                .map(ReportEntry::Saved),
+        );
         entries.into_iter().try_for_each(|entry| state.add(entry))?;
         report::print_report(&state.report, false);
         Ok(state)
@@ -284,7 +296,9 @@ impl MigrationRun<'_> {
         }
 
         // A node that lags behind that run would disagree with a current directory, and agree with an outdated one.
-        api.wait_for_points()?;
+        if let Some(warning) = api.wait_for_points()? {
+            warn(&warning);
+        }
 
         let runs = || {
             status
@@ -333,6 +347,7 @@ impl MigrationRun<'_> {
             let mut worker = MigrationWorker::new(
                 self.source,
                 &self.args.target.connection(),
+                self.remover,
                 &progress,
                 self.mode,
             )?;
@@ -390,6 +405,7 @@ impl VerifyCommand {
             args,
             source: &source,
             workers: self.options.workers,
+            remover: &PointRemover::unused(),
             mode: JobMode::Verify,
             is_forced: false,
             replaces_copies: false,

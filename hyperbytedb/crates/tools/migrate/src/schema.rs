@@ -49,7 +49,7 @@ pub fn sync_request(
     };
 
     SyncRequest {
-        source_marks: source.identity_markers(),
+        source_marks: source.identity_markers(&status.source_marks),
         as_of_ns: source.as_of_ns(),
         is_run: true,
         is_final: false,
@@ -60,6 +60,8 @@ pub fn sync_request(
         removed_databases: absent.removed.into_iter().chain(probes).collect(),
         kept_databases: absent.kept,
         recreated_databases: Vec::new(),
+        has_other_values: false,
+        saved_removals: None,
         policy: selection.policy.clone(),
         includes_subscriptions: args.includes(SchemaPart::Subscriptions),
         users: args.includes(SchemaPart::Users).then_some(users),

@@ -4,23 +4,25 @@ use std::panic::resume_unwind;
 use std::thread;
 
 use bytes::Bytes;
+use client::body_limit::TOO_LARGE;
 use client::connection::{ConnectionError, HttpSession, encode_parameter};
 use client::failure::FailureCode;
-use client::output::{CommandError, warn};
-use client::retry::write_with_retry;
+use client::output::CommandError;
+use client::point_body::{COLUMNAR_CONTENT_TYPE, PointBody, PointBodyBuilder};
+use client::write::write_with_retry;
 use crossbeam_channel::bounded;
 use points::Table;
-use points::columnar::ColumnarEncoder;
 use storage::Version;
 use storage::migration::VerifyScope;
 
 use super::losses::{DataLoss, EXPIRED, LossSummary};
+use super::node_api::TooLarge;
 
 /// The target size of a request body, which also bounds the node's memory use per request.
 const BODY_BYTES: usize = 4 << 20;
 
 /// A callback that receives the rows of one series.
-pub type TableSink<'a> = &'a mut dyn FnMut(&Table) -> Result<(), CommandError>;
+pub type TableSink<'a> = &'a mut dyn FnMut(Table) -> Result<(), CommandError>;
 
 /// Encodes the tables from `produce` as columnar MessagePack and passes each request body to `post`.
 ///
@@ -28,23 +30,18 @@ pub type TableSink<'a> = &'a mut dyn FnMut(&Table) -> Result<(), CommandError>;
 /// When `produce` or `post` fails.
 pub fn encode_and_send<T>(
     produce: impl FnOnce(TableSink<'_>) -> Result<T, CommandError>,
-    post: impl FnMut(Bytes) -> Result<(), CommandError> + Send,
+    post: impl FnMut(PointBody) -> Result<(), CommandError> + Send,
 ) -> Result<T, CommandError> {
-    let (bodies, queue) = bounded::<Bytes>(1);
+    let (bodies, queue) = bounded::<PointBody>(1);
     thread::scope(|scope| {
         let sender_thread = scope.spawn(|| queue.into_iter().try_for_each(post));
-        let mut encoder = ColumnarEncoder::default();
-        let submit = |encoder: &mut ColumnarEncoder| {
-            let result = bodies.send(std::mem::take(encoder).finish().into());
+        let mut encoder = PointBodyBuilder::default();
+        let submit = |encoder: &mut PointBodyBuilder| {
+            let result = bodies.send(encoder.take());
             result.map_err(|_| CommandError::from("the node stopped accepting points"))
         };
         let mut result = produce(&mut |table| {
-            encoder.push(
-                &table.measurement,
-                &table.series[0],
-                &table.times,
-                &table.fields,
-            );
+            encoder.push(table);
             if encoder.len() >= BODY_BYTES {
                 submit(&mut encoder)?;
             }
@@ -80,13 +77,7 @@ pub fn write_body(
         encode_parameter(&scope.policy),
         run.0
     );
-    let on_backoff = |reason: &str| {
-        warn(&format!(
-            "the node is unavailable, retrying: {}",
-            reason.trim()
-        ));
-    };
-    let response = write_with_retry(session, &path, "application/x-msgpack", body, &on_backoff)?;
+    let response = write_with_retry(session, &path, COLUMNAR_CONTENT_TYPE, body)?;
     match (response.status, response.rejected_lines) {
         (204, _) => {}
         (400, Some(count)) => losses.add(DataLoss {
@@ -100,9 +91,11 @@ pub fn write_body(
             location: format!("{}.{}", scope.database, scope.policy),
         }),
         (status, _) => {
-            return Err(
-                ConnectionError::Rejected(format!("{status}: {}", response.message)).into(),
-            );
+            let error = ConnectionError::Rejected(format!("{status}: {}", response.message));
+            if status == TOO_LARGE {
+                return Err(TooLarge(error).into());
+            }
+            return Err(error.into());
         }
     }
     Ok(())

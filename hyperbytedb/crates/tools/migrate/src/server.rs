@@ -4,8 +4,11 @@ use std::collections::HashSet;
 use std::time::Duration;
 
 use chrono::DateTime;
-use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
+use client::connection::{
+    Connection, ConnectionError, FORM_CONTENT_TYPE, HttpSession, encode_parameter,
+};
 use client::output::CommandError;
+use client::retry::{RepeatableRequest, Repetition};
 use client::rows::ResultRow;
 use influxdb_files::{
     ContinuousQuery, Database, Privilege, RetentionPolicy, Schema, Subscription, User,
@@ -98,14 +101,9 @@ impl InfluxServer {
                 "epoch=ns&chunked=true&chunk_size={CHUNK_ROWS}&q={}",
                 encode_parameter(&statement)
             );
-            let content_type = "application/x-www-form-urlencoded";
-            let response = msgpack_session.send(
-                hyper::Method::POST,
-                "/query",
-                content_type,
-                form.into(),
-                QUERY_TIMEOUT,
-            )?;
+            let request = RepeatableRequest::safe(hyper::Method::POST, "/query", QUERY_TIMEOUT)
+                .with_body(FORM_CONTENT_TYPE, form.into());
+            let response = msgpack_session.start(&request)?;
             let body = msgpack_session.check_status(response)?;
 
             read_chunks(&mut msgpack_session, body, &unsigned, &mut |table| {
@@ -119,7 +117,13 @@ impl InfluxServer {
 
 /// InfluxDB 2.x answers only some statements, and only with a token, so its own errors would mislead.
 fn refusal_of_v2(connection: &Connection) -> Option<ConnectionError> {
-    let health = connection.request_json(hyper::Method::GET, "/health", None, QUERY_TIMEOUT);
+    let health = connection.request_json_with(
+        Repetition::Never,
+        hyper::Method::GET,
+        "/health",
+        None,
+        QUERY_TIMEOUT,
+    );
     let health = health.ok()?;
     let version = health["version"].as_str()?.trim_start_matches('v');
     // A node with `server.report_v2_version` has such a version too, but its own errors are right.
@@ -141,6 +145,7 @@ fn query_chunked(
     let response = session.query(
         format!("chunked=true&q={}", encode_parameter(statement)),
         QUERY_TIMEOUT,
+        Repetition::Safe,
     )?;
     let context = format!("InfluxDB: {statement}");
     let rows = response.rows(&context)?;

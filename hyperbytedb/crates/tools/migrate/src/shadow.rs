@@ -5,9 +5,10 @@ use std::time::{Duration, Instant};
 use clap::{Args, Subcommand};
 use client::connection::{ConnectionError, HttpSession};
 use client::output::{CommandError, PartialFailure, format_count, print, warn};
-use client::retry::write_with_retry;
-use client::rows::{ResultRow, query_rows};
+use client::retry::Repetition;
+use client::rows::{ResultRow, query_rows, query_rows_with};
 use client::server_url::parse_database_url;
+use client::write::write_with_retry;
 use influxdb_files::{Database, RetentionPolicy, Schema};
 use influxql::ast::{CreateSubscription, Statement};
 use migration_protocol::COPY_USER;
@@ -22,7 +23,7 @@ use super::node_api::NodeApi;
 use super::recreated::RecreatedDatabases;
 use super::selection::MigrationSelection;
 use super::source::MigrationSource;
-use super::{MigrationArgs, PROBE_DATABASE, SUBSCRIPTION, arguments, schema};
+use super::{MigrationArgs, PROBE_DATABASE, SUBSCRIPTION, arguments, other_server, schema};
 
 /// How long to wait for the test point to arrive.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(15);
@@ -116,6 +117,8 @@ impl SubscribeCommand {
         }
         request.is_run = false;
         request.is_forced = self.force;
+        request.has_other_values =
+            !self.force && other_server::has_other_values(&mut api, &source, &status)?;
         request.users = None;
         keep_absent_databases(&mut request);
         let replaced = RecreatedDatabases::find(&source, &status).guard(
@@ -255,13 +258,7 @@ fn send_test_point(
     let path = format!("/write?db={PROBE_DATABASE}");
     // InfluxDB starts a subscription in the background, and does not forward points until then.
     while started.elapsed() < PROBE_TIMEOUT {
-        let response = write_with_retry(
-            influxdb,
-            &path,
-            "text/plain",
-            &"probe value=1".into(),
-            &|_| {},
-        )?;
+        let response = write_with_retry(influxdb, &path, "text/plain", &"probe value=1".into())?;
         if response.status != 204 {
             return Err(format!("InfluxDB rejected the test point: {}", response.message).into());
         }
@@ -296,7 +293,8 @@ fn create_subscription(
         mode: "ALL".to_string(),
         destinations: vec![destination.to_string()],
     };
-    query_rows(influxdb, &Statement::CreateSubscription(create).to_string())?;
+    let statement = Statement::CreateSubscription(create).to_string();
+    query_rows_with(Repetition::Unsafe, influxdb, &statement)?;
     Ok(())
 }
 
@@ -310,7 +308,7 @@ fn drop_subscription(
         database: database.to_string(),
         retention_policy: policy.to_string(),
     };
-    query_rows(influxdb, &drop_statement.to_string())?;
+    query_rows_with(Repetition::Unsafe, influxdb, &drop_statement.to_string())?;
     Ok(())
 }
 
@@ -362,7 +360,7 @@ fn show_status(args: &MigrationArgs) -> Result<(), CommandError> {
     let selection = args
         .selection
         .resolve(source.schema(), &MigrationStatus::default())?;
-    let statistics = influxdb.query("q=SHOW+STATS".to_string(), PROBE_TIMEOUT)?;
+    let statistics = influxdb.query("q=SHOW+STATS".to_string(), PROBE_TIMEOUT, Repetition::Safe)?;
     let (forwarded, dropped) = count_forwarded(&statistics.document);
     print(&format!(
         "{} copied, {} dropped\n",

@@ -4,17 +4,20 @@
 //! |---|---|
 //! | `shard:DATABASE/ID/START` | The source had this shard. The node tells servers apart by these. |
 //! | `extent:DATABASE/ID/START/END/POLICY` | When that shard expires. Earlier releases did not record it. |
+//! | `duration:DATABASE/ID/START/NANOSECONDS` | A duration that its policy has had meanwhile. Earlier releases did not record it. |
 //! | `released:DATABASE/ID/START` | The shard is gone, and its copy needs no protection any more. |
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use migration_protocol::DatabaseStatus;
+use influxdb_files::Schema;
+use migration_protocol::{DatabaseStatus, shard_id};
 
 use super::source::SourceShard;
 
 const SHARD: &str = "shard";
 const EXTENT: &str = "extent";
+const DURATION: &str = "duration";
 const RELEASED: &str = "released";
 
 /// The number of the server's newest shards that each sync records.
@@ -26,6 +29,8 @@ pub struct RecordedShard {
     pub id: u64,
     /// Its end, or its start if that alone is known. In nanoseconds since 1970.
     pub earliest_end_ns: i64,
+    /// The durations that InfluxDB has given its policy while it had the shard. 0 means forever.
+    pub durations_ns: Vec<i64>,
     policy: Option<String>,
     /// `DATABASE/ID/START`.
     key: String,
@@ -52,7 +57,13 @@ impl RecordedShard {
 /// policy's shard with the highest id is its newest. But after a backfill, that shard may be about to expire, and so
 /// would prove nothing. The shard that ends last is the last to expire. But both may be one shard with mistaken times,
 /// which its owner drops, and the policy's oldest shard then shows that the database is still the same.
-pub fn for_server(shards: &[SourceShard]) -> BTreeSet<String> {
+///
+/// It also has each shard whose id is `recorded`, because the node notices another server by an id that means something else.
+pub fn for_server(
+    schema: &Schema,
+    shards: &[SourceShard],
+    recorded: &BTreeSet<String>,
+) -> BTreeSet<String> {
     let mut newest_first: Vec<&SourceShard> = shards.iter().collect();
     newest_first.sort_by_key(|shard| Reverse(shard.id));
 
@@ -70,16 +81,38 @@ pub fn for_server(shards: &[SourceShard]) -> BTreeSet<String> {
             .flatten()
     });
 
+    let recorded_ids: BTreeSet<u64> = recorded.iter().filter_map(|mark| shard_id(mark)).collect();
+    let with_recorded_id = newest_first
+        .iter()
+        .filter(|shard| recorded_ids.contains(&shard.id));
+
     newest_first
         .iter()
         .take(NEWEST_SHARDS)
         .chain(of_policies)
-        .flat_map(|shard| for_shard(shard))
+        .chain(with_recorded_id)
+        .flat_map(|shard| {
+            for_shard(shard)
+                .into_iter()
+                .chain(duration_mark(schema, shard))
+        })
         .collect()
 }
 
+fn duration_mark(schema: &Schema, shard: &SourceShard) -> Option<String> {
+    let mut databases = schema.databases.iter();
+    let database = databases.find(|database| database.name == shard.database)?;
+    let mut policies = database.policies.iter();
+    let policy = policies.find(|policy| policy.name == shard.policy)?;
+    Some(format!("{DURATION}:{}/{}", key(shard), policy.duration))
+}
+
+fn key(shard: &SourceShard) -> String {
+    format!("{}/{}/{}", shard.database, shard.id, shard.start)
+}
+
 pub fn for_shard(shard: &SourceShard) -> [String; 2] {
-    let key = format!("{}/{}/{}", shard.database, shard.id, shard.start);
+    let key = key(shard);
     [
         format!("{SHARD}:{key}"),
         format!("{EXTENT}:{key}/{}/{}", shard.end, shard.policy),
@@ -105,6 +138,7 @@ pub fn recorded_shards(marks: &BTreeSet<String>, database: &str) -> Vec<Recorded
         Some(RecordedShard {
             id,
             earliest_end_ns: extent.map_or(start_ns, |(end_ns, _)| end_ns),
+            durations_ns: find_durations(marks, key),
             policy: extent.map(|(_, policy)| policy.to_string()),
             key: key.to_string(),
         })
@@ -125,7 +159,16 @@ fn find_extent<'a>(marks: &'a BTreeSet<String>, key: &str) -> Option<(i64, &'a s
     Some((end.parse().ok()?, policy))
 }
 
-/// Keeps the shards of a database from being recorded. An extent alone has no effect.
+fn find_durations(marks: &BTreeSet<String>, key: &str) -> Vec<i64> {
+    let prefix = format!("{DURATION}:{key}/");
+    marks
+        .range(prefix.clone()..)
+        .map_while(|mark| mark.strip_prefix(&prefix))
+        .filter_map(|duration| duration.parse().ok())
+        .collect()
+}
+
+/// Keeps the shards of a database from being recorded. An extent or a duration alone has no effect.
 pub fn withhold(marks: &mut BTreeSet<String>, database: &str) {
     for shard in recorded_shards(marks, database) {
         marks.remove(&format!("{SHARD}:{}", shard.key));
@@ -156,7 +199,7 @@ mod tests {
         ];
         shards.extend((10..50).map(|id| shard("busy", "hours", id, id as i64)));
 
-        let marks = for_server(&shards);
+        let marks = for_server(&Schema::default(), &shards, &BTreeSet::new());
         let ids = |database| -> Vec<u64> {
             recorded_shards(&marks, database)
                 .iter()

@@ -28,6 +28,8 @@ use super::v2::{Places, V2Source, place_buckets};
 const BACKUP_PREFIX: &str = "backup:";
 /// The beginning of the mark that records the address of a running server.
 const URL_MARK: &str = "url:";
+/// The beginning of the mark that records the id in a server's files.
+const ID_MARK: &str = "cluster:";
 const MISSING_SHARD_HINT: &str = "add --missing-shards-are-empty if you know that it has no points";
 
 /// The source InfluxDB of the migration.
@@ -329,16 +331,26 @@ impl MigrationSource {
         matches!(self, Self::Files(files) if files.dataset.running_server.is_some() || files.dataset.is_locked)
     }
 
-    /// Identifiers by which the node recognises the server in a later run.
-    pub fn identity_markers(&self) -> BTreeSet<String> {
-        let server = match self {
-            Self::Files(files) => format!("cluster:{}", files.dataset.schema.cluster_id),
-            Self::Server(server) => format!("{URL_MARK}{}", server.redacted_url()),
-        };
-
-        let mut marks = shard_marks::for_server(&self.shards());
-        marks.insert(server);
+    /// Identifiers by which the node recognises the server, now and in a later run. `recorded` are those that it has.
+    pub fn identity_markers(&self, recorded: &BTreeSet<String>) -> BTreeSet<String> {
+        let mut marks = shard_marks::for_server(self.schema(), &self.shards(), recorded);
+        marks.insert(self.server_mark());
         marks
+    }
+
+    /// Returns true if the recorded marks have this source's address, or if ids decide whether it is the same server.
+    pub fn is_identified_by(&self, recorded: &BTreeSet<String>) -> bool {
+        match self {
+            Self::Files(_) => recorded.iter().any(|mark| mark.starts_with(ID_MARK)),
+            Self::Server(_) => recorded.contains(&self.server_mark()),
+        }
+    }
+
+    fn server_mark(&self) -> String {
+        match self {
+            Self::Files(files) => format!("{ID_MARK}{}", files.dataset.schema.cluster_id),
+            Self::Server(server) => format!("{URL_MARK}{}", server.redacted_url()),
+        }
     }
 
     pub fn shards(&self) -> Vec<SourceShard> {

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use storage::migration::ValueOutcome;
 
 use super::losses::LossSummary;
+use super::removal::SavedFile;
 use super::{StateFileArgs, report};
 
 #[derive(Debug, Clone, Args)]
@@ -58,6 +59,8 @@ pub enum ReportEntry {
     Copied(CopiedShard),
     #[serde(rename = "proved")]
     Verified(PolicyReport),
+    /// A file with points that the run has removed from the node.
+    Saved(SavedFile),
     /// Nanoseconds since 1970.
     Finished(i64),
 }
@@ -140,6 +143,7 @@ pub struct MigrationReport {
     pub shards: Vec<CopiedShard>,
     #[serde(rename = "proofs")]
     pub policies: Vec<PolicyReport>,
+    pub saved: Vec<SavedFile>,
     pub finished: Option<i64>,
 }
 
@@ -184,6 +188,7 @@ impl MigrationReport {
                     .retain(|old| (&old.database, &old.policy) != (&new.database, &new.policy));
                 self.policies.push(new);
             }
+            ReportEntry::Saved(file) => self.saved.push(file),
             ReportEntry::Finished(finished_ns) => self.finished = Some(finished_ns),
         }
     }

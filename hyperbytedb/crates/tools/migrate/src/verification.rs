@@ -5,7 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use client::connection::encode_parameter;
 use client::output::CommandError;
 use migration_protocol::{Digest, MeasurementDigests, SurplusRequest};
 use points::Table;
@@ -13,7 +12,7 @@ use points::digest::visit_digests;
 use storage::TimeSpan;
 use storage::migration::{BatchComparison, FieldFinding, ValueOutcome, VerifyScope};
 
-use super::node_api::NodeApi;
+use super::node_api::{NodeApi, TooLarge};
 use super::reading::rows_between;
 use super::sending::{TableSink, encode_and_send};
 
@@ -216,7 +215,15 @@ pub fn verify(
             matched: matched.by_field.into_iter().collect(),
         };
         // The list is empty if the counts differ only because a client overwrote a value after the digests were taken.
-        let surplus: Vec<FieldFinding> = api.call("surplus", &request)?;
+        let surplus: Vec<FieldFinding> = match api.call("surplus", &request) {
+            // The request cannot be divided, and only serves to name the fields.
+            Err(error) if error.is::<TooLarge>() => vec![FieldFinding {
+                field: name.to_string(),
+                outcome: ValueOutcome::Surplus,
+                values: digests.migrated.values - matched.migrated,
+            }],
+            outcome => outcome?,
+        };
         if !surplus.is_empty() {
             *findings.totals.entry(ValueOutcome::Surplus).or_default() +=
                 digests.migrated.values - matched.migrated;
@@ -238,16 +245,12 @@ fn compare_values(
     findings: &mut Findings,
 ) -> Result<(), CommandError> {
     let names: Vec<&str> = differing.keys().copied().collect();
-    let operation = format!(
-        "compare?scope={}",
-        encode_parameter(&serde_json::to_string(scope)?)
-    );
 
     let produce = |sink: TableSink<'_>| {
         reread_source(
-            &mut |table| match rows_between(table, scope.time.first, scope.time.last) {
+            &mut |table| match rows_between(&table, scope.time.first, scope.time.last) {
                 Some(rows) if names.binary_search(&table.measurement.as_str()).is_ok() => {
-                    sink(&rows)
+                    sink(rows.into_owned())
                 }
                 _ => Ok(()),
             },
@@ -255,8 +258,7 @@ fn compare_values(
     };
 
     let mut field_count = 0;
-    encode_and_send(produce, |body| {
-        let comparison: BatchComparison = api.post(&operation, &body)?;
+    let mut add_comparison = |comparison: BatchComparison| {
         for FieldFinding {
             field,
             outcome,
@@ -280,5 +282,8 @@ fn compare_values(
             }
         }
         Ok(())
+    };
+    encode_and_send(produce, |body| {
+        api.compare(scope, body, &mut add_comparison)
     })
 }

@@ -5,7 +5,7 @@ use std::time::Instant;
 use client::connection::{Connection, ConnectionError};
 use client::output::CommandError;
 use client::progress::ProgressDisplay;
-use migration_protocol::{Digest, PolicyStatus};
+use migration_protocol::{Digest, PolicyStatus, Removal, RemovalCause};
 use parking_lot::Mutex;
 use storage::migration::{ValueOutcome, VerifyScope};
 use storage::{TimeSpan, Version};
@@ -14,6 +14,7 @@ use super::losses::{EXPIRED_BY_CLIENT, EXPIRED_ON_NODE, LossSummary};
 use super::node_api::NodeApi;
 use super::ranges::ShardRange;
 use super::reading::{CopyWindow, read_shards};
+use super::removal::PointRemover;
 use super::run::now_ns;
 use super::sending::{TableSink, encode_and_send, write_body};
 use super::source::MigrationSource;
@@ -110,6 +111,7 @@ pub enum JobMode {
 pub struct MigrationWorker<'a> {
     source: &'a MigrationSource,
     api: NodeApi,
+    remover: &'a PointRemover,
     progress: &'a Mutex<ProgressDisplay>,
     mode: JobMode,
 }
@@ -134,7 +136,7 @@ impl RangeReader<'_> {
     fn digest(&self, sink: TableSink<'_>) -> Result<(SourceDigests, LossSummary), CommandError> {
         let mut digests = SourceDigests::default();
         let losses = self.read(&mut |table| {
-            digests.add(table, self.compared.time);
+            digests.add(&table, self.compared.time);
             let values = table.rows() * table.fields.len();
             self.progress.lock().add_values(values as u64);
             sink(table)
@@ -168,6 +170,7 @@ impl<'a> MigrationWorker<'a> {
     pub fn new(
         source: &'a MigrationSource,
         node: &Connection,
+        remover: &'a PointRemover,
         progress: &'a Mutex<ProgressDisplay>,
         mode: JobMode,
     ) -> Result<Self, CommandError> {
@@ -175,6 +178,7 @@ impl<'a> MigrationWorker<'a> {
         Ok(Self {
             source,
             api,
+            remover,
             progress,
             mode,
         })
@@ -285,7 +289,11 @@ impl<'a> MigrationWorker<'a> {
         let mut rejected = LossSummary::default();
         let (digests, mut losses) = encode_and_send(
             |sink| reader.digest(sink),
-            |body| write_body(&mut self.api.session, scope, run, &body, &mut rejected),
+            |body| {
+                self.api.send_points(body, &mut |api, bytes| {
+                    write_body(&mut api.session, scope, run, bytes, &mut rejected)
+                })
+            },
         )?;
         losses.extend(&rejected);
 
@@ -294,7 +302,7 @@ impl<'a> MigrationWorker<'a> {
         if reader.is_complete(&losses)
             && (stored.is_none() || earlier_copy.is_some() && self.has_leftovers(reader, run)?)
         {
-            self.api.call::<()>("replace", scope)?;
+            self.remove_leftovers(scope, run)?;
         }
 
         Ok(RangeSummary {
@@ -304,6 +312,20 @@ impl<'a> MigrationWorker<'a> {
         })
     }
 
+    fn remove_leftovers(&mut self, scope: &VerifyScope, run: Version) -> Result<(), CommandError> {
+        let leftovers = Removal {
+            scope: VerifyScope {
+                source: Some(version_before(run)),
+                ..scope.clone()
+            },
+            cause: RemovalCause::Deleted,
+        };
+        self.remover
+            .save_and_remove(&mut self.api, &[leftovers], |api| {
+                api.call("replace", scope)
+            })
+    }
+
     /// Returns true if the node has values from before the run. The run has written all of the source's values again, so
     /// these are exactly the ones that the source no longer has.
     fn has_leftovers(
@@ -311,7 +333,7 @@ impl<'a> MigrationWorker<'a> {
         reader: &RangeReader<'_>,
         run: Version,
     ) -> Result<bool, CommandError> {
-        let before_run = reader.compared_up_to(Version(run.0.saturating_sub(1)));
+        let before_run = reader.compared_up_to(version_before(run));
         let stored = stored_digests(&mut self.api, &before_run)?;
         Ok(stored.values().any(|digests| digests.migrated.values > 0))
     }
@@ -338,6 +360,10 @@ impl<'a> MigrationWorker<'a> {
         findings.add(&name, ValueOutcome::LaterCopy, values);
         Ok(())
     }
+}
+
+fn version_before(run: Version) -> Version {
+    Version(run.0.saturating_sub(1))
 }
 
 fn has_copied_values(stored: &StoredDigests) -> bool {

@@ -5,6 +5,7 @@
 mod check;
 mod live;
 mod operator;
+mod saved;
 
 use std::time::{Duration, Instant};
 

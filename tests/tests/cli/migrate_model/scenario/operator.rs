@@ -384,8 +384,10 @@ impl Scenario {
 
     fn execute(&mut self, command: &mut Command) -> CommandOutcome {
         self.record_command(command);
+        let before = self.read_node_before(command);
         let outcome = CommandOutcome::run(command);
         self.history.record(format!("exit {:?}", outcome.status));
+        self.check_removals_are_saved(before);
         outcome
     }
 
@@ -402,6 +404,7 @@ impl Scenario {
             .collect();
         let interval = self.last_run_duration / (changes.len() as u32 + 1);
         self.record_command(&command);
+        let before = self.read_node_before(&command);
         let start = Instant::now();
         let run_thread = thread::spawn(move || CommandOutcome::run(&mut command));
         for change in changes {
@@ -415,6 +418,7 @@ impl Scenario {
         let outcome = run_thread.join().unwrap();
         self.last_run_duration = start.elapsed();
         self.history.record(format!("exit {:?}", outcome.status));
+        self.check_removals_are_saved(before);
         (outcome, state)
     }
 
@@ -434,6 +438,7 @@ impl Scenario {
         // A killed run cannot remove the shards that it has unpacked.
         command.env("TMPDIR", self.backups.path());
         command.stdout(Stdio::null()).stderr(Stdio::null());
+        let before = self.read_node_before(&command);
         let mut child = command.spawn().unwrap();
         let status = wait::within(delay, || child.try_wait().unwrap());
         kill_and_reap(&mut child);
@@ -443,5 +448,6 @@ impl Scenario {
         });
         // The run's last request may still be in progress. Wait for it, so that the next client sees a stable schema.
         self.target.wait_ready();
+        self.check_removals_are_saved(before);
     }
 }

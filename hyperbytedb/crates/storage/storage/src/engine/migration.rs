@@ -20,6 +20,19 @@ impl Engine {
         migration::digests(&self.state, scope)
     }
 
+    /// Passes the unexpired points of a scope to `visit`, until it returns false. If the scope has a source version,
+    /// they have only the values that the migration has copied up to that version. A table may have no rows.
+    ///
+    /// # Errors
+    /// See [`Engine::migration_digests`].
+    pub fn visit_migration_scope(
+        &self,
+        scope: &VerifyScope,
+        visit: &mut dyn FnMut(points::Table) -> bool,
+    ) -> Result<()> {
+        migration::visit_values(&self.state, scope, visit)
+    }
+
     /// Looks up each value of a batch from the source server.
     ///
     /// # Errors

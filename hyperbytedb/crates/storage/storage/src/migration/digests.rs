@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use points::TimeSpan;
 use points::digest::{ValueDigest, visit_digests};
 
-use super::{OriginClassifier, ValueOrigin, VerifyScope, scope_tables, visit_batches};
+use super::{
+    OriginClassifier, ValueOrigin, VerifyScope, origin_masks, scope_tables, visit_batches,
+};
 use crate::anti_entropy::chunk_to_batch;
-use crate::clock::Version;
 use crate::error::Result;
 use crate::state::EngineState;
 use crate::table::Table;
@@ -67,24 +68,15 @@ fn table_digests(
             return digests.add(classifier.classify(oldest), &rows);
         }
 
-        let present: Vec<_> = rows
-            .fields
-            .iter_mut()
-            .map(|field| field.present.take())
-            .collect();
-        for origin in [
+        let origins = [
             ValueOrigin::Migrated,
             ValueOrigin::LaterCopy,
             ValueOrigin::Client,
-        ] {
-            for (index, field) in rows.fields.iter_mut().enumerate() {
-                let has_origin = |row: usize| {
-                    let version = versions.values[index].as_ref().map(|values| values[row]);
-                    let version = version.filter(|version| *version != Version::ZERO);
-                    present[index].as_ref().is_none_or(|present| present[row])
-                        && classifier.classify(version.unwrap_or(versions.rows[row])) == origin
-                };
-                field.present = Some((0..rows.times.len()).map(has_origin).collect());
+        ];
+        let masks = origins.map(|origin| origin_masks(&rows, &versions, classifier, origin));
+        for (origin, masks) in origins.into_iter().zip(masks) {
+            for (field, mask) in rows.fields.iter_mut().zip(masks) {
+                field.present = Some(mask);
             }
             digests.add(origin, &rows);
         }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use client::connection::{Connection, ConnectionError};
+use client::retry::Repetition;
 use hyper::Method;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -21,7 +22,8 @@ pub fn get<T: DeserializeOwned>(
     path: &str,
     time_limit: Duration,
 ) -> Result<Response<T>, ConnectionError> {
-    let json = connection.request_json(Method::GET, path, None, time_limit)?;
+    let json =
+        connection.request_json_with(Repetition::Never, Method::GET, path, None, time_limit)?;
     decode(connection, path, json)
 }
 
@@ -31,7 +33,13 @@ pub fn post<T: DeserializeOwned>(
     body: &Value,
     time_limit: Duration,
 ) -> Result<Response<T>, ConnectionError> {
-    let json = connection.request_json(Method::POST, path, Some(body), time_limit)?;
+    let json = connection.request_json_with(
+        Repetition::Never,
+        Method::POST,
+        path,
+        Some(body),
+        time_limit,
+    )?;
     decode(connection, path, json)
 }
 

@@ -5,10 +5,10 @@
 
 use std::io::ErrorKind;
 
-use bytes::Bytes;
 use client::connection::content_type;
 use client::output::{CommandError, PartialFailure};
 use client::progress::ProgressDisplay;
+use client::retry::RepeatableRequest;
 use export_formats::{INCOMPLETE_MARKER, SKIPPED_MARKER};
 use hyper::Method;
 use points::line_protocol::{is_complete_line, split_lines};
@@ -55,7 +55,7 @@ fn download(
 
     let connection = &command.connection;
     let mut session = connection.session()?;
-    let response = session.send(Method::GET, &path, "", Bytes::new(), EXPORT_TIMEOUT)?;
+    let response = session.start(&RepeatableRequest::safe(Method::GET, &path, EXPORT_TIMEOUT))?;
     let is_export = content_type(&response.headers) == LINES_CONTENT_TYPE;
     let body = session.check_status(response)?;
     if !is_export {

@@ -3,9 +3,9 @@
 //! Only the node that lists the days flushes them, and its fingerprints mean nothing on another one. So another node may
 //! answer "no points" for a day that it has.
 
-use bytes::Bytes;
 use client::connection::{Connection, HttpResponse, HttpSession};
 use client::output::CommandError;
+use client::retry::RepeatableRequest;
 use hyper::Method;
 use hyper::body::Incoming;
 use hyper::header::HeaderValue;
@@ -43,9 +43,9 @@ struct WaitOutcome {
 
 /// Waits for the earlier writes to other members. Returns the nodes whose writes may not have arrived.
 pub fn undelivered_from(session: &mut HttpSession) -> Result<Option<String>, CommandError> {
-    let response = session.send(Method::GET, WAIT_PATH, "", Bytes::new(), EXPORT_TIMEOUT)?;
-    let body = session.check_status(response)?;
-    let outcome: WaitOutcome = serde_json::from_slice(&session.read_to_end(body)?)?;
+    let request = RepeatableRequest::safe(Method::GET, WAIT_PATH, EXPORT_TIMEOUT);
+    let response = session.fetch(&request)?;
+    let outcome: WaitOutcome = serde_json::from_slice(&session.check_whole(response)?)?;
     Ok(outcome.undelivered_from)
 }
 
@@ -73,9 +73,8 @@ impl ExportSession {
 
     /// Returns a response of any status. Fails with [`NodeChanged`] if a successful one is from another node.
     pub fn send(&mut self, path: &str) -> Result<HttpResponse, CommandError> {
-        let response = self
-            .http
-            .send(Method::GET, path, "", Bytes::new(), EXPORT_TIMEOUT)?;
+        let request = RepeatableRequest::safe(Method::GET, path, EXPORT_TIMEOUT);
+        let response = self.http.start(&request)?;
         // An error may come from the proxy itself.
         if !(200..300).contains(&response.status) {
             return Ok(response);

@@ -3,10 +3,11 @@
 use std::process::ExitCode;
 
 use client::output::{CommandError, EXIT_PARTIAL, PartialFailure, print, warn};
+use client::retry::Repetition;
 use hyper::Method;
 use influxdb_files::{Database, Dataset, FindOptions, InfluxSource, UnreadReason};
-use migrate::{BackupRestore, RestoreSelection};
-use migration_protocol::{CloseRequest, MigrationStatus, StatusRequest};
+use migrate::{BackupRestore, RestoreSelection, close_restore};
+use migration_protocol::{MigrationStatus, StatusRequest};
 use tempfile::TempDir;
 
 use super::restore::RestoreRequest;
@@ -103,12 +104,7 @@ pub(crate) fn copy_once(
 
     // `migrate finish` has nothing else to do here, and its messages are about a live InfluxDB.
     let is_finished = status == ExitCode::SUCCESS;
-    request.node.connection()?.request_json(
-        Method::POST,
-        "/api/v1/migration/close",
-        Some(&serde_json::to_value(CloseRequest { is_finished })?),
-        import::STATEMENT_TIMEOUT,
-    )?;
+    close_restore(&request.node.connection()?, is_finished)?;
     Ok(status)
 }
 
@@ -159,7 +155,8 @@ fn is_covered(dataset: &Dataset, database: &Database) -> bool {
 
 /// A node has one migration at a time, and the restore would close it.
 fn check_no_open_migration(node: &NodeTarget) -> Result<(), CommandError> {
-    let status = node.connection()?.request_json(
+    let status = node.connection()?.request_json_with(
+        Repetition::Safe,
         Method::POST,
         "/api/v1/migration/status",
         Some(&serde_json::to_value(StatusRequest::default())?),

@@ -7,9 +7,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use client::connection::{Connection, HttpResponse, HttpSession, encode_parameter};
+use client::body_limit::TOO_LARGE;
+use client::connection::{Connection, HttpSession, encode_parameter};
 use client::output::CommandError;
 use client::progress::ProgressDisplay;
+use client::retry::{RepeatableRequest, WholeResponse};
 use hyper::{Method, StatusCode};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -21,8 +23,6 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(3600);
 const PIECE_BYTES: u64 = 1 << 20;
 /// Pieces shrink down to this size if the node or a proxy refuses them as too large.
 const MIN_PIECE_BYTES: u64 = 1 << 10;
-/// The number of attempts for a request that the node asks to be repeated.
-const MAX_ATTEMPTS: u32 = 60;
 /// The number of files that one request gives up, which bounds its body.
 const FILES_PER_REQUEST: usize = 500;
 
@@ -86,15 +86,19 @@ impl Node {
                 .map_err(read_error)?;
 
             let query = format!("file={}&offset={offset}", encode_parameter(&file.path));
-            let response = self.send(&Method::PUT, &query, &piece.into())?;
-            if response.status == StatusCode::PAYLOAD_TOO_LARGE && length > MIN_PIECE_BYTES {
+            let response = self.send(Method::PUT, &query, piece.into())?;
+            if response.status == TOO_LARGE && length > MIN_PIECE_BYTES {
                 self.piece_bytes = length / 2;
-                // The server may close a connection whose request it has not read.
-                self.session = self.session.connection().session()?;
                 continue;
             }
 
-            if self.read_answer::<UploadState>(response)?.done {
+            // The node refuses a piece that it has already. If it has another reason, it refuses the next one too.
+            let is_done = if response.may_be_duplicate && response.status == StatusCode::CONFLICT {
+                offset + length == file.bytes && !self.is_damaged(&file.path)?
+            } else {
+                self.read_answer::<UploadState>(response)?.done
+            };
+            if is_done {
                 return Ok(());
             }
             offset += length;
@@ -103,53 +107,47 @@ impl Node {
         Err(format!("the node has not taken the whole copy of {}", file.path).into())
     }
 
+    fn is_damaged(&mut self, path: &str) -> Result<bool, CommandError> {
+        let report = self.report_damage()?;
+        Ok(report.files.iter().any(|file| file.entry.path == path))
+    }
+
     /// Returns the paths of the files that were still damaged, and are now given up.
     pub fn give_up(&mut self, paths: &[&str]) -> Result<HashSet<String>, CommandError> {
         let mut given_up = HashSet::new();
         for paths in paths.chunks(FILES_PER_REQUEST) {
             let body = serde_json::to_vec(paths)?;
-            given_up.extend(self.post::<Vec<String>>("step=give_up", body.into())?);
+            let response = self.send(Method::POST, "step=give_up", body.into())?;
+            let may_be_duplicate = response.may_be_duplicate;
+            given_up.extend(self.read_answer::<Vec<String>>(response)?);
+
+            // The answer does not name the files that an earlier attempt has given up.
+            if may_be_duplicate {
+                given_up.extend(paths.iter().map(ToString::to_string));
+            }
         }
         Ok(given_up)
     }
 
     fn post<T: DeserializeOwned>(&mut self, query: &str, body: Bytes) -> Result<T, CommandError> {
-        let response = self.send(&Method::POST, query, &body)?;
+        let response = self.send(Method::POST, query, body)?;
         self.read_answer(response)
     }
 
-    /// Waits while the node is starting, or limits the rate of requests, as it may during a large upload.
+    /// All requests of a repair are safe to repeat.
     fn send(
         &mut self,
-        method: &Method,
+        method: Method,
         query: &str,
-        body: &Bytes,
-    ) -> Result<HttpResponse, CommandError> {
+        body: Bytes,
+    ) -> Result<WholeResponse, CommandError> {
         let path = format!("/api/v1/repair?{query}");
-        let mut attempts = 0;
-        loop {
-            attempts += 1;
-            let response = self.session.send(
-                method.clone(),
-                &path,
-                "application/octet-stream",
-                body.clone(),
-                STEP_TIMEOUT,
-            )?;
-            if response.status != StatusCode::SERVICE_UNAVAILABLE || attempts == MAX_ATTEMPTS {
-                return Ok(response);
-            }
-
-            let seconds = response.retry_after.unwrap_or(1).clamp(1, 60);
-            std::thread::sleep(Duration::from_secs(seconds));
-            self.session = self.session.connection().session()?;
-        }
+        let request = RepeatableRequest::safe(method, &path, STEP_TIMEOUT)
+            .with_body("application/octet-stream", body);
+        Ok(self.session.fetch(&request)?)
     }
 
-    fn read_answer<T: DeserializeOwned>(
-        &mut self,
-        response: HttpResponse,
-    ) -> Result<T, CommandError> {
+    fn read_answer<T: DeserializeOwned>(&self, response: WholeResponse) -> Result<T, CommandError> {
         if response.status == StatusCode::NOT_FOUND {
             return Err(
                 "the server has no route /api/v1/repair: check the address, or upgrade the node"
@@ -157,8 +155,7 @@ impl Node {
             );
         }
 
-        let body = self.session.check_status(response)?;
-        let body = self.session.read_to_end(body)?;
+        let body = self.session.check_whole(response)?;
         serde_json::from_slice(&body).map_err(|_| {
             let connection = self.session.connection();
             connection

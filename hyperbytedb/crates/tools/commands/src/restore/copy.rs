@@ -2,12 +2,12 @@
 
 use std::collections::{HashMap, HashSet};
 
-use bytes::Bytes;
+use client::body_limit::{BodyLimit, TOO_LARGE};
 use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
 use client::failure::FailureCode;
 use client::output::{CommandError, warn};
-use client::retry::write_with_retry;
-use points::columnar::ColumnarEncoder;
+use client::point_body::{COLUMNAR_CONTENT_TYPE, PointBody, PointBodyBuilder};
+use client::write::write_with_retry;
 use points::{Batch, FieldColumn, Table, TagSet, TimeSpan};
 use storage::Engine;
 use storage::merging::{MergeFindings, MergeReport};
@@ -85,22 +85,12 @@ pub(super) fn uniform_parts(mut table: Table) -> Vec<Table> {
     batches.flat_map(|batch| batch.tables).collect()
 }
 
-fn encode(body: &mut ColumnarEncoder, part: &Table) {
-    body.push(
-        &part.measurement,
-        &part.series[0],
-        &part.times,
-        &part.fields,
-    );
-}
-
 /// Collects [`uniform_parts`] into requests.
 pub(super) struct PointSender {
     session: HttpSession,
     path: String,
-    /// The parts that are encoded in `body`.
-    pending: Vec<Table>,
-    body: ColumnarEncoder,
+    pending: PointBodyBuilder,
+    body_limit: BodyLimit,
     rejected_count: u64,
     expired_count: u64,
     reported_measurements: HashSet<String>,
@@ -113,8 +103,8 @@ impl PointSender {
         Ok(Self {
             session: connection.session()?,
             path: String::new(),
-            pending: Vec::new(),
-            body: ColumnarEncoder::default(),
+            pending: PointBodyBuilder::default(),
+            body_limit: BodyLimit::default(),
             rejected_count: 0,
             expired_count: 0,
             reported_measurements: HashSet::new(),
@@ -148,45 +138,37 @@ impl PointSender {
     }
 
     pub fn push(&mut self, part: Table) -> Result<(), ConnectionError> {
-        encode(&mut self.body, &part);
         self.pending.push(part);
-        if self.body.len() >= BODY_BYTES {
+        if self.pending.len() >= BODY_BYTES {
             self.flush()?;
         }
         Ok(())
     }
 
     fn flush(&mut self) -> Result<(), ConnectionError> {
-        let parts = std::mem::take(&mut self.pending);
-        let body = std::mem::take(&mut self.body);
-        if parts.is_empty() {
+        if self.pending.is_empty() {
             return Ok(());
         }
-        self.send(&parts, body)
+        let body = self.pending.take();
+        self.send(body)
     }
 
-    /// Sends the `body` that encodes `parts`. If the node refuses it as a whole, it is sent again in halves.
-    fn send(&mut self, parts: &[Table], body: ColumnarEncoder) -> Result<(), ConnectionError> {
-        let on_backoff = |reason: &str| {
-            warn(&format!(
-                "the node is not accepting writes, retrying: {}",
-                reason.trim()
-            ));
-        };
-        let media_type = "application/x-msgpack";
-        let body = Bytes::from(body.finish());
+    /// If the node refuses the body as a whole, it is sent again in halves.
+    fn send(&mut self, body: PointBody) -> Result<(), ConnectionError> {
+        if body.bytes.len() > self.body_limit.max_bytes() && body.is_divisible() {
+            return self.send_halves(body);
+        }
+
         let response = write_with_retry(
             &mut self.session,
             &self.path,
-            media_type,
-            &body,
-            &on_backoff,
+            COLUMNAR_CONTENT_TYPE,
+            &body.bytes,
         )?;
-
         let status = response.status;
         let message = response.message;
         let is_malformed = status == 400 && response.code == FailureCode::Malformed;
-        match (status, parts) {
+        match (status, body.parts.as_slice()) {
             (204, _) => Ok(()),
             (200, _) => self.add_findings(&response.body),
             // These points have expired since they were read, or by the node's clock. Without a count, it is at least one.
@@ -194,7 +176,7 @@ impl PointSender {
                 self.expired_count += response.rejected_lines.unwrap_or(1);
                 Ok(())
             }
-            _ if status != 413 && !is_malformed => {
+            _ if status != TOO_LARGE && !is_malformed => {
                 Err(ConnectionError::Rejected(format!("{status}: {message}")))
             }
             (_, [part]) if is_malformed || part.rows() == 1 => {
@@ -207,12 +189,11 @@ impl PointSender {
                 }
                 Ok(())
             }
-            (_, [part]) => {
-                let middle = part.rows() / 2;
-                let end = part.rows();
-                self.send_halves(&[part.slice(0..middle), part.slice(middle..end)])
+            (TOO_LARGE, _) => {
+                self.body_limit.record_refusal(body.bytes.len());
+                self.send_halves(body)
             }
-            _ => self.send_halves(parts),
+            _ => self.send_halves(body),
         }
     }
 
@@ -226,14 +207,9 @@ impl PointSender {
         Ok(())
     }
 
-    fn send_halves(&mut self, parts: &[Table]) -> Result<(), ConnectionError> {
-        for half in parts.chunks(parts.len().div_ceil(2)) {
-            let mut body = ColumnarEncoder::default();
-            for part in half {
-                encode(&mut body, part);
-            }
-            self.send(half, body)?;
-        }
-        Ok(())
+    fn send_halves(&mut self, body: PointBody) -> Result<(), ConnectionError> {
+        let [first, second] = body.into_halves();
+        self.send(first)?;
+        self.send(second)
     }
 }

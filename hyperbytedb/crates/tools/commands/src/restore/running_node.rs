@@ -6,6 +6,7 @@ use api_types::{BucketBody, BucketList};
 use bytes::Bytes;
 use client::connection::{Connection, HttpSession};
 use client::output::{CommandError, PartialFailure, format_count, print, warn};
+use client::retry::{RepeatableRequest, Repetition};
 use client::rows::query_rows;
 use config::Config;
 use export_formats::create_statements;
@@ -204,7 +205,8 @@ pub(crate) fn label_bucket(
         description: Some(description.to_string()),
         ..BucketBody::default()
     })?;
-    api.request_json(
+    api.request_json_with(
+        Repetition::Safe,
         Method::PATCH,
         &format!("/api/v2/buckets/{id}"),
         Some(&body),
@@ -257,16 +259,9 @@ pub(crate) fn check_name_available(
         .into());
     }
     let path = format!("/write?db={}", utf8_percent_encode(name, NON_ALPHANUMERIC));
-    let probe = session.send(
-        Method::POST,
-        &path,
-        "text/plain",
-        Bytes::new(),
-        import::STATEMENT_TIMEOUT,
-    )?;
-    let status = probe.status;
-    session.read_to_end(probe.body)?;
-    if status == StatusCode::NO_CONTENT {
+    let probe = RepeatableRequest::safe(Method::POST, &path, import::STATEMENT_TIMEOUT)
+        .with_body("text/plain", Bytes::new());
+    if session.fetch(&probe)?.status == StatusCode::NO_CONTENT {
         return Err(format!(
             "{name} is the old name of a renamed database, which still receives writes to that name; use {rename_option}, \
              or free the name with DROP DATABASE {}",

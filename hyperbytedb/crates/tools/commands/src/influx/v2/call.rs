@@ -12,6 +12,7 @@ use base64::prelude::BASE64_STANDARD;
 use client::connection::{Connection, PLACEHOLDER_TOKEN};
 use client::login::{self, TOKEN_USER};
 use client::output::{CommandError, print};
+use client::retry::Repetition;
 use client::server_url::DEFAULT_URL;
 use config::client_configs::{AmbiguousConfigs, ClientConfig, ClientConfigs};
 use config::influxdb2::INIT_PREFIX;
@@ -108,7 +109,7 @@ fn ping(call: &Call<'_>) -> Result {
 
     let address = call.address(&config)?;
     let connection = call.connect(&address)?;
-    connection.request_json(Method::GET, "/ping", None, PING_TIMEOUT)?;
+    connection.request_json_with(Repetition::Never, Method::GET, "/ping", None, PING_TIMEOUT)?;
     print("OK\n");
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! The node that a merge writes to: whether it can take one, and which databases and policies it lacks.
 
-use bytes::Bytes;
 use client::connection::{Connection, HttpSession, encode_parameter};
 use client::output::{CommandError, warn};
+use client::retry::RepeatableRequest;
 use client::rows::query_rows;
 use export_formats::create_statements;
 use hyper::{Method, StatusCode};
@@ -66,16 +66,14 @@ impl TargetNode {
     /// Sends an empty batch.
     fn describe(&mut self, database: &str, policy: &str) -> Result<MergeReport, CommandError> {
         let path = merge_path(database, policy, 0, false);
-        let response =
-            self.session
-                .send(Method::POST, &path, "", Bytes::new(), STATEMENT_TIMEOUT)?;
+        let request = RepeatableRequest::safe(Method::POST, &path, STATEMENT_TIMEOUT);
+        let response = self.session.fetch(&request)?;
         if response.status == StatusCode::NOT_FOUND {
             return Err(Refusal::NoRoute.into());
         }
 
-        let body = self.session.check_status(response)?;
-        serde_json::from_slice(&self.session.read_to_end(body)?)
-            .map_err(|_| Refusal::NoRoute.into())
+        let body = self.session.check_whole(response)?;
+        serde_json::from_slice(&body).map_err(|_| Refusal::NoRoute.into())
     }
 
     /// Finds what the node lacks of a database that is merged into `name`. If `applies`, it creates the database and
