@@ -116,7 +116,7 @@ impl ReadKind {
         }
     }
 
-    /// Sends the request in HTTP/1.0, where only the body can show a failure, and does not read the response.
+    /// Sends the request in HTTP/1.0, where the body is not in chunks, and does not read the response.
     fn open(&self, node: &Node) -> TcpStream {
         let (method, target) = self.method_and_target(self.user);
         let (accept, length) = (self.accept, self.body.len());
@@ -135,7 +135,10 @@ impl ReadKind {
 /// The last bytes of a response.
 fn read_tail(mut stream: TcpStream) -> String {
     let mut bytes = Vec::new();
-    stream.read_to_end(&mut bytes).unwrap();
+    if let Err(error) = stream.read_to_end(&mut bytes) {
+        // A response that breaks off ends like this.
+        assert_eq!(error.kind(), std::io::ErrorKind::ConnectionReset);
+    }
     String::from_utf8_lossy(&bytes[bytes.len().saturating_sub(2_000)..]).into_owned()
 }
 

@@ -15,6 +15,7 @@ mod connection_limit;
 mod metrics;
 mod open_files;
 mod request_head;
+mod reset;
 mod response_body;
 mod tls;
 mod transport;

@@ -12,7 +12,6 @@ use hyper::{Request, Response, Version};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tower::util::Oneshot;
 use tower::{BoxError, Service, ServiceExt};
@@ -22,6 +21,7 @@ use super::activity::{
 };
 use super::connection_limit::ConnectionPermit;
 use super::request_head::{AnnotationQueue, HeadLimits, HeadReader, RequestAnnotation};
+use super::reset::{DuplexStream, ResettingStream, UndelimitedResponse};
 use super::response_body::{ResponseBody, WrapBody};
 use super::transport::Transport;
 use super::wake_filter::WakeFilter;
@@ -31,10 +31,6 @@ use crate::layers::{
 
 /// The time limit for a closing connection to send its remaining output.
 const CLOSE_GRACE_PERIOD: Duration = Duration::from_secs(1);
-
-/// Any kind of stream. It is boxed so that the large connection-serving code is compiled only once.
-pub trait DuplexStream: AsyncRead + AsyncWrite + Unpin + Send {}
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> DuplexStream for S {}
 
 /// The settings of a connection.
 #[derive(Clone)]
@@ -93,11 +89,19 @@ where
             certificate,
         } = connection;
         Box::pin(async move {
-            let stream = Box::new(stream);
-            let activity = permit.activity.clone();
-            handler
-                .serve(stream, requests, activity, client_address, certificate)
-                .await;
+            let undelimited = Arc::<UndelimitedResponse>::default();
+            let service = TrackedService {
+                classify: handler.classify,
+                inner: Mutex::new(requests),
+                activity: permit.activity.clone(),
+                annotations: Arc::default(),
+                undelimited: undelimited.clone(),
+                certificate,
+                client_address,
+            };
+
+            handler.serve(Box::new(stream), service).await;
+            undelimited.reset_if_broken().await;
             drop(permit);
             Ok(())
         })
@@ -107,37 +111,23 @@ where
 impl ConnectionHandler {
     /// Serves requests until the client disconnects, a timeout expires, or the server stops and the running request
     /// has completed.
-    async fn serve<S, B>(
-        mut self,
-        stream: Box<dyn DuplexStream>,
-        service: S,
-        activity: Arc<ConnectionActivity>,
-        client_address: Option<ClientAddress>,
-        certificate: Option<PeerCertificate>,
-    ) where
+    async fn serve<S, B>(mut self, stream: Box<dyn DuplexStream>, service: TrackedService<S>)
+    where
         S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
         S::Future: Send + 'static,
         S::Error: Into<BoxError>,
         B: Body<Data = Bytes> + Unpin + Send + 'static,
         B::Error: Into<BoxError>,
     {
-        let annotations = Arc::<AnnotationQueue>::default();
+        let activity = service.activity.clone();
+        let annotations = service.annotations.clone();
         let stream = HeadReader::new(
-            stream,
+            ResettingStream::new(stream, service.undelimited.clone()),
             self.head_limits,
             self.timeouts.head,
             annotations.clone(),
         );
         let stream = Transport::new(stream, activity.clone());
-
-        let service = TrackedService {
-            classify: self.classify,
-            inner: Mutex::new(service),
-            activity: activity.clone(),
-            annotations: annotations.clone(),
-            certificate,
-            client_address,
-        };
 
         let connection = self
             .protocol
@@ -226,6 +216,7 @@ struct TrackedService<S> {
     classify: Classify,
     activity: Arc<ConnectionActivity>,
     annotations: Arc<AnnotationQueue>,
+    undelimited: Arc<UndelimitedResponse>,
     certificate: Option<PeerCertificate>,
     client_address: Option<ClientAddress>,
 }
@@ -234,7 +225,7 @@ impl<S, B> hyper::service::Service<Request<Incoming>> for TrackedService<S>
 where
     S: Service<Request<Incoming>, Response = Response<B>> + Clone + Send + 'static,
     S::Future: Send + 'static,
-    B: 'static,
+    B: Body + 'static,
 {
     type Response = Response<ResponseBody<B>>;
     type Error = S::Error;
@@ -249,6 +240,7 @@ where
             RequestKind::Other
         };
         let guard = Arc::new(RequestGuard::new(&self.activity, kind));
+        let undelimited = (request.version() == Version::HTTP_10).then(|| self.undelimited.clone());
         let extensions = request.extensions_mut();
         match self.annotations.begin_request() {
             Some(RequestAnnotation::Query(query)) => {
@@ -277,6 +269,6 @@ where
             Poll::Ready(Ok(())) => Either::Left(service.call(request)),
             _ => Either::Right(service.clone().oneshot(request)),
         };
-        FinishFuture::new(response, WrapBody(guard))
+        FinishFuture::new(response, WrapBody { guard, undelimited })
     }
 }

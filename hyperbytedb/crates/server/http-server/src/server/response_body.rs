@@ -9,6 +9,7 @@ use hyper::body::{Body, Frame, SizeHint};
 use tower::BoxError;
 
 use super::activity::RequestGuard;
+use super::reset::UndelimitedResponse;
 use crate::layers::FinishResponse;
 
 /// Counts its request as running, and reports a failure only after everything before it has been sent. The library
@@ -20,15 +21,26 @@ pub struct ResponseBody<B> {
 }
 
 /// Wraps the body of a response in a [`ResponseBody`].
-pub struct WrapBody(pub Arc<RequestGuard>);
+pub struct WrapBody {
+    pub guard: Arc<RequestGuard>,
+    /// Set in HTTP/1.0.
+    pub undelimited: Option<Arc<UndelimitedResponse>>,
+}
 
-impl<B, E> FinishResponse<Result<Response<B>, E>> for WrapBody {
+impl<B: Body, E> FinishResponse<Result<Response<B>, E>> for WrapBody {
     type Output = Result<Response<ResponseBody<B>>, E>;
 
     fn finish(self, result: Result<Response<B>, E>) -> Self::Output {
-        Ok(result?.map(|body| ResponseBody {
+        let response = result?;
+        if let Some(undelimited) = self.undelimited
+            && response.body().size_hint().exact().is_none()
+        {
+            undelimited.begin();
+        }
+
+        Ok(response.map(|body| ResponseBody {
             body,
-            guard: self.0,
+            guard: self.guard,
             failure: None,
         }))
     }
