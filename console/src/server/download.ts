@@ -1,5 +1,6 @@
 import { FormulaGuard } from '../result/formulas'
 import { fluxCsv } from './flux'
+import { lateError } from './late-error'
 import { callOf, type Target } from './query'
 import { request } from './request'
 import { INCOMPLETE, requestSql } from './sql'
@@ -30,6 +31,9 @@ export async function download(text: string, target: Target, format: keyof typeo
   const file = await (format === 'csv' && !isRaw ? withoutFormulas(response) : response.blob()).catch((cause) => {
     throw new Error(INCOMPLETE, { cause })
   })
+  const failure = format === 'json' && target.language !== 'sql' ? await lateError(file) : undefined
+  if (failure !== undefined) throw new Error(`The result is incomplete. ${failure}`)
+
   const url = URL.createObjectURL(file)
   const anchor = Object.assign(document.createElement('a'), {
     href: url,

@@ -273,3 +273,24 @@ fn refused_delete_by_field_advises_no_wider_delete() {
         "{message}"
     );
 }
+
+#[test]
+fn raw_query_that_fails_after_its_first_rows_prints_them_and_exits_with_a_failure() {
+    let sandbox = Sandbox::new();
+    let node = start_open(&sandbox);
+    let lines: String = (0..30_000).map(|time| format!("a v=1 {time}\n")).collect();
+    node.client().write("d", &format!("{lines}z v=\"text\" 1"));
+
+    let flux = r#"from(bucket: "d") |> range(start: 0) |> filter(fn: (r) => r._value + 1.0 > 0.0)"#;
+    let command = format!("influx query --host $URL --raw '{flux}'");
+    let output = script(&sandbox, &node, &command).output().unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+
+    assert!(
+        stdout.lines().count() > 20_000 && stdout.contains(",error,reference"),
+        "{stderr}"
+    );
+    assert_eq!(output.status.code(), Some(1));
+    assert!(stderr.contains("the result is incomplete"), "{stderr}");
+}

@@ -3,7 +3,7 @@
 mod printer;
 mod reader;
 
-use std::io::{self, IsTerminal};
+use std::io::{self, IsTerminal, Write};
 
 use client::connection::{Connection, ConnectionError, StreamingError, StreamingRequest};
 use client::output::{CommandError, warn};
@@ -22,7 +22,7 @@ pub(crate) struct FluxClient<'a> {
 }
 
 /// Asks for CSV with all annotations.
-pub(crate) fn query_request(script: &str, is_cancellable: bool) -> StreamingRequest<'static> {
+fn query_request(script: &str, is_cancellable: bool) -> StreamingRequest<'static> {
     let body =
         json!({ "query": script, "dialect": { "annotations": ["group", "datatype", "default"] } });
     StreamingRequest {
@@ -31,6 +31,34 @@ pub(crate) fn query_request(script: &str, is_cancellable: bool) -> StreamingRequ
         body: body.to_string(),
         time_limit: QUERY_TIMEOUT,
         is_cancellable,
+    }
+}
+
+/// Runs a script, and prints its annotated CSV as it arrives, including the table of an error.
+pub(crate) fn print_raw(connection: &Connection, script: &str) -> Result<(), CommandError> {
+    let mut output = io::stdout().lock();
+    let mut reader = PageReader::default();
+    let mut print = |chunk: &[u8]| {
+        output.write_all(chunk)?;
+        reader.push(chunk, &mut |_| Ok(()))
+    };
+    let transfer = connection
+        .session()?
+        .stream(query_request(script, false), &mut print);
+
+    check_no_failure(&reader)?;
+    transfer?;
+    output.flush()?;
+    Ok(reader.finish()?)
+}
+
+/// The node's own account of a failure says more than the broken connection that may follow it.
+fn check_no_failure(reader: &PageReader) -> Result<(), ConnectionError> {
+    match reader.failure() {
+        Some(message) => Err(ConnectionError::Rejected(format!(
+            "the result is incomplete: {message}"
+        ))),
+        None => Ok(()),
     }
 }
 
@@ -81,12 +109,7 @@ impl FluxClient<'_> {
             .connection
             .session()?
             .stream(request, &mut |chunk| reader.push(chunk, &mut print));
-        // The node's own account of a failure says more than the broken connection that may follow it.
-        if let Some(message) = reader.failure() {
-            return Err(
-                ConnectionError::Rejected(format!("the result is incomplete: {message}")).into(),
-            );
-        }
+        check_no_failure(&reader)?;
         match transfer {
             // The exit status depends on the type of the error.
             Err(StreamingError::Connection(error) | StreamingError::Rejected { error, .. }) => {

@@ -1,7 +1,5 @@
 //! `query`, `delete` and `v1 shell`. Like `write`, they look nothing up, so rights on one bucket are enough.
 
-use std::io::{self, Write};
-
 use api_types::BucketList;
 use serde_json::json;
 
@@ -9,7 +7,7 @@ use super::Result;
 use super::buckets::BUCKETS;
 use super::call::{Call, with_query};
 use super::command::{Command, DELETE, Flag, V1};
-use crate::flux::{FluxClient, FluxFormat, query_request};
+use crate::flux::{FluxClient, FluxFormat, print_raw};
 use crate::influx::run_shell;
 use crate::shell::{Shell, ShellSettings};
 
@@ -74,12 +72,7 @@ fn query(call: &Call<'_>) -> Result {
         let format = FluxFormat::Influx;
         return FluxClient { connection, format }.run(Some(&script));
     }
-    let mut output = io::stdout().lock();
-    let request = query_request(&script, false);
-    connection
-        .session()?
-        .stream(request, &mut |chunk| output.write_all(chunk))?;
-    Ok(output.flush()?)
+    print_raw(connection, &script)
 }
 
 fn delete(call: &Call<'_>) -> Result {
