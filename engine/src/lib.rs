@@ -14,3 +14,4 @@ pub mod rewrite;
 pub mod schema;
 pub mod settings;
 pub mod statement;
+pub mod totals;

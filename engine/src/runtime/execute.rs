@@ -247,8 +247,11 @@ impl Executor {
             }
         }
         let sql = statement.with_output_clause(&output::clause(&run.format));
-        let execute =
-            || output::forward(&self.control, is_swapped, move || connection.execute(&sql));
+        let execute = || {
+            output::forward(&self.control, &run.format, is_swapped, move || {
+                connection.execute(&sql)
+            })
+        };
         let (result, bytes) = spill::watch(&self.control, &self.start, execute)
             .flatten()
             .map_err(|error| system_error("forward the result", error))?;

@@ -10,6 +10,7 @@ use std::os::fd::AsRawFd;
 use std::thread;
 
 use bytes::Bytes;
+use hyperbytedb_engine::totals::HeaderLayout;
 use rustix::fs::{CWD, Mode, OFlags};
 use sql_protocol::Event;
 
@@ -37,6 +38,7 @@ pub fn clause(format: &str) -> String {
 /// writes the header of a result even before it has a row.
 pub fn forward<T, E>(
     control: &Control,
+    format: &str,
     may_be_repeated: bool,
     statement: impl FnOnce() -> Result<T, E>,
 ) -> io::Result<(Result<T, E>, usize)> {
@@ -54,9 +56,11 @@ pub fn forward<T, E>(
         )
     };
 
+    let layout = HeaderLayout::of_format(format);
     thread::scope(|scope| {
         let forwarder = thread::Builder::new().name("output".into());
-        let forwarder = forwarder.spawn_scoped(scope, || copy(reader, control, may_be_repeated))?;
+        let forwarder =
+            forwarder.spawn_scoped(scope, || copy(reader, control, layout, may_be_repeated))?;
         let result = statement();
         drop(writer);
 
@@ -64,6 +68,9 @@ pub fn forward<T, E>(
             .join()
             .map_err(|_| io::Error::other("the thread panicked"))?;
         if result.is_ok() {
+            if let Some(layout) = layout.filter(|layout| output.has_misplaced_header(*layout)) {
+                layout.move_header(&mut output.pending);
+            }
             output.send_pending(control);
         }
         Ok((result, output.sent_bytes))
@@ -77,6 +84,10 @@ struct Output {
 }
 
 impl Output {
+    fn has_misplaced_header(&self, layout: HeaderLayout) -> bool {
+        self.sent_bytes == 0 && layout.is_misplaced(&self.pending)
+    }
+
     fn send_pending(&mut self, control: &Control) {
         let pending = Bytes::from(std::mem::take(&mut self.pending));
         for frame in pending.chunks(FRAME_BYTES_MAX) {
@@ -86,7 +97,12 @@ impl Output {
     }
 }
 
-fn copy(mut reader: File, control: &Control, mut is_delayed: bool) -> Output {
+fn copy(
+    mut reader: File,
+    control: &Control,
+    layout: Option<HeaderLayout>,
+    mut is_delayed: bool,
+) -> Output {
     let mut buffer = vec![0; FRAME_BYTES_MAX];
     let mut output = Output::default();
     loop {
@@ -95,7 +111,8 @@ fn copy(mut reader: File, control: &Control, mut is_delayed: bool) -> Output {
             Ok(length) => {
                 output.pending.extend_from_slice(&buffer[..length]);
                 is_delayed &= output.pending.len() < DELAYED_BYTES_MAX;
-                if !is_delayed {
+                let needs_repair = layout.is_some_and(|layout| output.has_misplaced_header(layout));
+                if !is_delayed && !needs_repair {
                     output.send_pending(control);
                 }
             }

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod addresses;
+mod endings;
 mod libraries;
 mod port;
 mod statements;
