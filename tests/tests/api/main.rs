@@ -6,6 +6,7 @@
 mod altered_fields;
 mod api_v2;
 mod api_v3;
+mod broken_responses;
 mod chunk_boundaries;
 mod clock_changes;
 mod compat;
@@ -32,6 +33,7 @@ mod scans;
 mod select_into;
 mod shortened_retention;
 mod small_answers;
+mod snapshots;
 mod statements;
 mod subqueries;
 mod system_names;

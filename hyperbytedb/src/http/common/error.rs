@@ -436,6 +436,7 @@ fn write_status(error: &WriteError) -> StatusCode {
             | StorageError::TableIncomplete(_)
             | StorageError::WritesMissing { .. }
             | StorageError::DatabaseReplaced(_)
+            | StorageError::ChangedDuringRead(_)
             | StorageError::Stopped(_) => StatusCode::SERVICE_UNAVAILABLE,
             StorageError::CorruptReplicatedEntry { .. } => StatusCode::BAD_REQUEST,
             StorageError::Migration(_) => StatusCode::CONFLICT,

@@ -7,6 +7,7 @@
 //! The caller must check the client's rights.
 
 mod aggregates;
+mod columns;
 mod condition;
 mod last_rows;
 mod listing;
@@ -38,10 +39,21 @@ impl BucketReader<'_> {
     /// # Errors
     /// As [`BucketReader::read`].
     pub fn snapshot(&self, read: &Read) -> Result<Snapshot, QueryError> {
-        let time = selection::time_span(read);
-        let tables = self.select(&read.predicate, time)?.into_iter();
-        self.reader
-            .snapshot(tables.map(|table| table.name).collect(), time, self.context)
+        let snapshot = self.reader.snapshot().cloned().unwrap_or_default();
+        let keeper = self.at(Some(snapshot.clone()));
+        let tables = keeper.select(&read.predicate, selection::time_span(read))?;
+        Ok(snapshot.closed(tables.into_iter().map(|table| table.name)))
+    }
+
+    /// A reader of the same bucket in a snapshot, or else as it is now.
+    fn at(&self, snapshot: Option<Snapshot>) -> BucketReader<'_> {
+        BucketReader {
+            reader: self.reader.at(snapshot),
+            schema: self.schema,
+            context: self.context,
+            database: self.database.clone(),
+            policy: self.policy.clone(),
+        }
     }
 }
 

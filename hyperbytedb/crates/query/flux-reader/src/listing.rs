@@ -54,7 +54,9 @@ impl BucketReader<'_> {
         self.schema.await_deletes();
         let mut memory = Reservation::new(self.context);
         let mut all = Vec::new();
-        for table in self.select(&read.predicate, self.shard_groups(time_span(read)))? {
+        // The index is always read as it is now.
+        let present = self.at(None);
+        for table in present.select(&read.predicate, self.shard_groups(time_span(read)))? {
             let names = self.list_table(&table, listing)?;
             memory.grow(
                 names

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Instant;
 
 use flux::{FIELD, MEASUREMENT, Predicate, Read, TextTest};
 use query::error::QueryError;
@@ -63,7 +64,7 @@ pub fn time_span(read: &Read) -> TimeSpan {
 }
 
 impl BucketReader<'_> {
-    /// The measurements that may have matching points, sorted.
+    /// The measurements that may have matching points, sorted. The reader's snapshot keeps them from now on.
     pub(crate) fn select(
         &self,
         predicate: &Predicate,
@@ -75,17 +76,41 @@ impl BucketReader<'_> {
         // Listing all measurements would make a panel slower with each one that it does not read.
         let measurements = match named_values(predicate, MEASUREMENT) {
             Some(names) => names.into_iter().map(str::to_owned).collect(),
-            None => self.schema.measurements(&self.database, Some(&self.policy)),
+            None => self.measurements(),
         };
         let mut tables: Vec<TableSelection> = Vec::new();
         for measurement in measurements {
-            self.context.check()?;
-            let predicate = predicate.for_measurement(&measurement);
-            if predicate != Predicate::Constant(false) {
-                tables.extend(self.select_fields(measurement, predicate, time, tables.last())?);
-            }
+            tables.extend(self.select_and_keep(&measurement, predicate, time, tables.last())?);
         }
         Ok(tables)
+    }
+
+    /// As [`BucketReader::select_fields`], and adds the measurement to the reader's snapshot.
+    fn select_and_keep(
+        &self,
+        measurement: &str,
+        predicate: &Predicate,
+        time: TimeSpan,
+        previous: Option<&TableSelection>,
+    ) -> Result<Option<TableSelection>, QueryError> {
+        // If a field is altered before the snapshot is taken, the next attempt looks up the fields that it has.
+        loop {
+            self.context.check()?;
+            let predicate = predicate.for_measurement(measurement);
+            if predicate == Predicate::Constant(false) {
+                return Ok(None);
+            }
+
+            let looked_up_at = Instant::now();
+            let Some(table) =
+                self.select_fields(measurement.to_owned(), predicate, time, previous)?
+            else {
+                return Ok(None);
+            };
+            if self.reader.keep(&table.name, looked_up_at, self.context)? {
+                return Ok(Some(table));
+            }
+        }
     }
 
     /// What the read needs of one measurement; `None` if it does not exist or no field can match. The tag condition of
@@ -107,22 +132,14 @@ impl BucketReader<'_> {
         let selection = names
             .as_ref()
             .map_or(FieldSelection::All, FieldSelection::Named);
-        let Some(info) = self.schema.table(&name, selection) else {
+        let Some(columns) = self.columns(&name, time, selection)? else {
             return Ok(None);
-        };
-
-        // The type of a field may differ between shard groups, and only those of the range count.
-        let all_fields = if info.other_types.is_empty() {
-            info.fields
-        } else {
-            self.schema
-                .fields_in(&name, time, selection, self.context)?
         };
 
         let (tags, predicate) = predicate.split_by_fields();
         let mut fields = Vec::new();
         let mut memory = Reservation::new(self.context);
-        for (name, field_type) in all_fields {
+        for (name, field_type) in columns.fields {
             let predicate = predicate.for_field(&name, field_type);
             if predicate.size() > 1 {
                 self.context.check()?;
@@ -157,7 +174,7 @@ impl BucketReader<'_> {
             time,
             tags,
             fields,
-            tag_keys: info.tag_keys,
+            tag_keys: columns.tag_keys,
             _memory: memory,
         }))
     }

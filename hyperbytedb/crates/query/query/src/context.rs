@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use storage::{IndexBudget, SeriesFilter, SeriesSet, SeriesSource, Table, long_work};
+use storage::{IndexBudget, ReadView, SeriesFilter, SeriesSet, long_work};
 
 use crate::error::QueryError;
 
@@ -79,17 +79,17 @@ impl QueryContext {
         Err(QueryError::ScanLimit)
     }
 
-    /// The live series of a table that match a filter.
+    /// The series of a view's table that match a filter.
     ///
     /// # Errors
     /// As [`QueryContext::check`].
     pub fn select_series(
         &self,
-        table: &Table,
+        view: &ReadView,
         filter: &SeriesFilter,
     ) -> Result<SeriesSet, QueryError> {
         let budget = self.index_budget();
-        let series = table.select_within(filter, &budget);
+        let series = view.matching_series(filter, &budget);
         self.check_search(&budget).map(|()| series)
     }
 

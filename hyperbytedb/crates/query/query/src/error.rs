@@ -87,6 +87,7 @@ impl From<StorageError> for QueryError {
             StorageError::PolicyNotFound(name) => QueryError::PolicyNotFound(name),
             StorageError::InvalidPolicy(message) => QueryError::Invalid(message),
             StorageError::ConcurrentRename(_)
+            | StorageError::ChangedDuringRead(_)
             | StorageError::DatabaseReplaced(_)
             | StorageError::WritesMissing { .. }
             | StorageError::StoreFailed { .. }

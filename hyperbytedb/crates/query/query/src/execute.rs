@@ -15,7 +15,7 @@ use crate::output::{SelectOutput, StatementOutput};
 use crate::plan;
 use crate::scan::ScanReader;
 use crate::schema::SchemaView;
-use crate::select;
+use crate::select::{self, StatementReader, plan_with_snapshot};
 use crate::show;
 
 /// Executes the read statements: `SELECT`, `EXPLAIN` and every `SHOW …` that needs only the schema. The rows of a
@@ -52,18 +52,19 @@ pub fn execute_select<'a>(
     reader: &'a dyn ScanReader,
     context: &'a QueryContext,
 ) -> Result<SelectOutput<'a>, QueryError> {
-    run_plan(&plan::plan(statement, schema, context)?, reader, context)
+    let (select_plan, reader) = plan_with_snapshot(statement, schema, reader, context)?;
+    run_plan(&select_plan, &reader, context)
 }
 
 fn run_plan<'a>(
     select_plan: &plan::SelectPlan,
-    reader: &'a dyn ScanReader,
+    reader: &StatementReader<'a>,
     context: &'a QueryContext,
 ) -> Result<SelectOutput<'a>, QueryError> {
     let mut columns = vec![select_plan.time_column.clone()];
     columns.extend(select_plan.columns.iter().cloned());
     let columns = Arc::new(columns);
-    let chunks = select::run_outermost(select_plan, &columns, reader, context)?;
+    let chunks = select::run_outermost(select_plan, &columns, reader.clone(), context)?;
     Ok(SelectOutput {
         columns,
         types: select_plan

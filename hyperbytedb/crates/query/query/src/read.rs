@@ -1,5 +1,5 @@
-//! Executes a [`Scan`](crate::scan::Scan) against the storage engine. `open` selects the series, `layout` and `field`
-//! resolve the columns, `direct` reads the rows, and `plan` describes the scan.
+//! Executes a [`Scan`](crate::scan::Scan) against the storage engine. `snapshot` keeps the tables, `open` selects
+//! the series, `layout` and `field` resolve the columns, `direct` reads the rows, and `plan` describes the scan.
 
 mod cost;
 mod direct;
@@ -7,10 +7,11 @@ mod field;
 mod layout;
 mod open;
 mod plan;
+mod snapshot;
 
 pub use direct::{
     Contest, DirectReader, FieldPoints, GroupSlice, GroupSlices, NewestPoints, PartialAggregates,
     PointOrder, SeriesPoints, SeriesScan, SeriesStream, TableColumn, TablePeriod, TableRange,
     TopPoints, aggregate_table, scan_table,
 };
-pub use open::Snapshot;
+pub use snapshot::Snapshot;

@@ -9,6 +9,8 @@ mod selector;
 
 use std::borrow::Cow;
 use std::fmt;
+use std::sync::Arc;
+use std::time::Instant;
 
 use arrow_array::RecordBatch;
 
@@ -254,6 +256,16 @@ pub struct ScanPlan {
 /// Receives the values of a group's dimensions. It must be quick, since writes to the table may wait for it.
 pub type GroupVisitor<'a> = dyn FnMut(&[Cow<'_, str>]) + 'a;
 
+/// The outcome of [`ScanReader::with_snapshot`].
+pub enum KeptTables {
+    /// All scans of this reader see the same state of each table.
+    Reader(Arc<dyn ScanReader>),
+    /// A field of this measurement was dropped or altered during the planning, so the plan may not fit it.
+    Altered(String),
+    /// The reader keeps no snapshots.
+    Unsupported,
+}
+
 /// Executes scans. Call it only on threads that may block.
 pub trait ScanReader: Send + Sync {
     /// Starts a scan.
@@ -262,6 +274,19 @@ pub trait ScanReader: Send + Sync {
     /// Fails if the engine or a file cannot be read, or a limit of `context` is exceeded. The iterator may also return
     /// errors.
     fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<BatchStream, QueryError>;
+
+    /// Keeps the tables of a plan as they are now. The planning began at `planned_at`.
+    ///
+    /// # Errors
+    /// When a table cannot be read.
+    fn with_snapshot(
+        &self,
+        _tables: &[&TableName],
+        _planned_at: Instant,
+        _context: &QueryContext,
+    ) -> Result<KeptTables, QueryError> {
+        Ok(KeptTables::Unsupported)
+    }
 
     /// Calls `visit` at least once for each group of a scan that has a point with any field, in any order. The scan's
     /// filter must concern only tags, and its output is ignored.

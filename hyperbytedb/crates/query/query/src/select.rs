@@ -9,6 +9,7 @@ mod functions;
 mod merge;
 mod partitions;
 mod raw;
+mod reader;
 mod slimit;
 mod source;
 mod subquery;
@@ -33,8 +34,9 @@ use crate::expression::Expression;
 use crate::memory_budget::MemoryBudget;
 use crate::output::{ChunkStream, SeriesChunk, SeriesKey};
 use crate::plan::{SelectPlan, companion_args, is_series_call};
-use crate::scan::{ScanReader, TimeSpan};
+use crate::scan::TimeSpan;
 use crate::window::MAX_TIME;
+pub(crate) use reader::{StatementReader, plan_with_snapshot};
 pub(crate) use subquery::subquery_rows;
 
 /// The settings under which a `SELECT` runs. For a subquery, some of them come from the outer statement.
@@ -56,7 +58,7 @@ pub struct SelectScope {
 pub fn run_outermost<'a>(
     select: &SelectPlan,
     columns: &Arc<Vec<String>>,
-    reader: &'a dyn ScanReader,
+    reader: StatementReader<'a>,
     context: &'a QueryContext,
 ) -> Result<ChunkStream<'a>, QueryError> {
     let scan_context = ScanContext {

@@ -106,7 +106,7 @@ impl<'a> ScanSource<'a> {
         for range in &request.ranges {
             let mut part = view.within(range.time);
             if let Some(filter) = &range.series {
-                part.select(context.select_series(&view.table, filter)?);
+                part.select(context.select_series(&view, filter)?);
             }
 
             let row_bytes = tag_bytes + part.local_row_bytes(range.time, &column_ids);

@@ -9,7 +9,7 @@ use points::calendar::DAY_NS;
 use serde::{Deserialize, Serialize};
 use storage::{DayFingerprint, Engine, StorageError, Table, TimeSpan};
 
-use super::{ExportRequest, is_measurement_unknown, selected_tables};
+use super::{ExportRequest, Listing, is_measurement_unknown, list_tables};
 
 /// A day (in UTC) of a measurement.
 #[derive(Debug, Clone, Serialize)]
@@ -65,6 +65,8 @@ pub struct ExportDays {
     policies: BTreeMap<String, PolicyLifetime>,
     /// See [`expired_before`].
     expired_before: BTreeMap<String, i64>,
+    /// Set if `expired_before` stems from a clock that is far ahead, and so may move back.
+    is_clock_suspect: bool,
     /// See [`is_measurement_unknown`].
     unknown_measurement: bool,
     /// Tells this release from those that do not know `format=history`.
@@ -100,7 +102,9 @@ pub fn expired_before(
 /// When the database does not exist, or files cannot be written.
 pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays, StorageError> {
     engine.flush()?;
-    let (database, tables) = selected_tables(engine, request)?;
+    let Listing {
+        database, tables, ..
+    } = list_tables(engine, request)?;
 
     let format_date = |ns| {
         DateTime::from_timestamp_nanos(ns)
@@ -145,12 +149,18 @@ pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays,
         (policy.name.clone(), lifetime)
     });
 
+    // The clock may jump, or be corrected, between any two readings.
+    let was_clock_trusted = engine.is_clock_trusted();
+    let expired_before = expired_before(engine, &request.database)?;
+    let is_clock_suspect = !was_clock_trusted || !engine.is_clock_trusted();
+
     Ok(ExportDays {
         policies: policies.collect(),
         created: database.created.0,
         measurements,
         days,
-        expired_before: expired_before(engine, &request.database)?,
+        expired_before,
+        is_clock_suspect,
         unknown_measurement: is_measurement_unknown(engine, request),
         retained_since: retained_since.collect(),
         has_history: true,

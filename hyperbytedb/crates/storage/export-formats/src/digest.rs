@@ -6,9 +6,9 @@ use bytes::Bytes;
 use points::digest::{ValueDigest, visit_digests};
 use points::{FieldType, TagSet};
 use serde_json::{Value, json};
-use storage::{Engine, StorageError, TableName};
+use storage::{Engine, PointOrder, StorageError, TableName};
 
-use super::{CHUNK_BYTES, ExportRequest, selected_tables};
+use super::{CHUNK_BYTES, ExportRequest, list_tables};
 
 /// The values that a digest covers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub fn write_digests(
     send: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<(), StorageError> {
     engine.flush()?;
-    let (_, tables) = selected_tables(engine, request)?;
+    let listing = list_tables(engine, request)?;
 
     let mut lines = LineBuffer {
         send,
@@ -41,12 +41,13 @@ pub fn write_digests(
         is_connected: true,
     };
 
-    for (name, stored_table) in &tables {
+    for (name, stored_table) in &listing.tables {
         let mut total = ValueDigest::default();
         let mut series = TagSet::default();
         let mut fields = FieldDigests::new();
 
-        engine.visit_points(stored_table, request.time, memory_bytes_max, &mut |table| {
+        let snapshot = listing.snapshot(engine, stored_table, request.time)?;
+        snapshot.visit_points(None, PointOrder::BySeries, memory_bytes_max, &mut |table| {
             visit_digests(&table, &mut |series_index, field, digest| {
                 total.add(digest);
                 if granularity == DigestGranularity::Field {

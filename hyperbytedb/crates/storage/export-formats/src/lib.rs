@@ -8,8 +8,9 @@ mod parquet;
 mod planned_points;
 
 use std::sync::Arc;
+use std::time::Instant;
 
-use storage::{Database, Engine, StorageError, TableName, TimeSpan};
+use storage::{Database, Engine, StorageError, TableName, TableSnapshot, TimeSpan};
 
 pub use days::{MeasurementColumns, PolicyLifetime, WarnedTime, expired_before, list_days};
 pub use digest::{DigestGranularity, write_digests};
@@ -46,11 +47,29 @@ impl ExportRequest {
 /// A table, and the name that it had when the export started. A rename during the export does not change this name.
 type ExportedTable = (Arc<TableName>, Arc<storage::Table>);
 
-/// Returns the database and its selected tables, sorted by policy and measurement.
-fn selected_tables(
-    engine: &Engine,
-    request: &ExportRequest,
-) -> Result<(Database, Vec<ExportedTable>), StorageError> {
+/// What an export has found when it began.
+struct Listing {
+    database: Database,
+    /// Sorted by policy and measurement.
+    tables: Vec<ExportedTable>,
+    listed_at: Instant,
+}
+
+impl Listing {
+    /// Takes the snapshot of a table when its turn has come. Those of all tables would keep replaced files for hours.
+    fn snapshot(
+        &self,
+        engine: &Engine,
+        table: &Arc<storage::Table>,
+        time: TimeSpan,
+    ) -> Result<TableSnapshot, StorageError> {
+        let policy = self.database.policy(Some(table.policy()))?;
+        engine.snapshot_of_listed(table, time, policy, self.listed_at)
+    }
+}
+
+fn list_tables(engine: &Engine, request: &ExportRequest) -> Result<Listing, StorageError> {
+    let listed_at = Instant::now();
     let (database, mut tables) = engine.with_schema(|schema| {
         let database = schema.database(&request.database)?.clone();
         let tables = schema.tables(Some(&request.database)).into_iter();
@@ -67,7 +86,11 @@ fn selected_tables(
         return Err(StorageError::ConcurrentRename(name.clone()));
     }
     tables.sort_by(|(a, _), (b, _)| a.cmp(b));
-    Ok((database, tables))
+    Ok(Listing {
+        database,
+        tables,
+        listed_at,
+    })
 }
 
 /// Returns true if the selected measurement is probably misspelt: the database has measurements, but none has or had

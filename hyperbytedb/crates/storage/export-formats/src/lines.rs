@@ -6,57 +6,58 @@ use bytes::Bytes;
 use influxql::quote_ident;
 use points::line_protocol::{EXPORT_HEADER, MAX_KEY_LENGTH};
 use points::{DecodeOptions, Table, decode};
-use storage::{Database, Engine, PointSelection, Policy, StorageError, TableName};
+use storage::{Database, Engine, PointOrder, Policy, StorageError, TableName};
 
 use super::omitted::OmittedPoints;
-use super::{CHUNK_BYTES, ExportRequest, selected_tables};
+use super::{CHUNK_BYTES, ExportRequest, list_tables};
 
 /// Writes the selection as line protocol until `send` returns false. Comments name the points that line protocol cannot
 /// express.
 ///
 /// # Errors
-/// When a file is corrupt.
+/// When a file is corrupt, or a table is dropped, altered or corrected before its turn.
 pub fn write_lines(
     engine: &Engine,
     request: &ExportRequest,
     memory_bytes_max: usize,
     send: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<(), StorageError> {
-    let mut selection = PointSelection::flushed(request.time);
+    // A snapshot keeps its table's memtable for as long as the client reads, so that should be small.
     if let Err(error) = engine.flush() {
         // The owner of a full disk must be able to save old points before deleting them.
         tracing::warn!(%error, "cannot flush for an export; it reads the memtables instead");
-        selection.includes_memtable = true;
     }
 
-    let (database, tables) = selected_tables(engine, request)?;
-    if !request.lines_only && !send(ddl_header(&database).into()) {
+    let listing = list_tables(engine, request)?;
+    if !request.lines_only && !send(ddl_header(&listing.database).into()) {
         return Ok(());
     }
     let mut lines = Vec::new();
     let mut is_connected = true;
     let mut omitted = OmittedPoints::default();
     let mut policy = None;
-    for (name, stored_table) in &tables {
+    for (name, stored_table) in &listing.tables {
         if policy != Some(&name.policy) && !request.lines_only {
             lines.extend_from_slice(context_header(name).as_bytes());
             policy = Some(&name.policy);
         }
-        engine.visit_points_with_fewest_downloads(
-            stored_table,
-            selection,
-            memory_bytes_max,
-            &mut |table: Table| {
-                let omitted_rows: Vec<usize> = (0..table.rows())
-                    .filter(|row| !write_point(&table, *row, &mut lines))
-                    .collect();
-                omitted.describe(&name.policy, &table, &omitted_rows, &mut lines);
-                if lines.len() >= CHUNK_BYTES {
-                    is_connected = send(std::mem::take(&mut lines).into());
-                }
-                is_connected
-            },
-        )?;
+        listing
+            .snapshot(engine, stored_table, request.time)?
+            .visit_points(
+                None,
+                PointOrder::FewestDownloads,
+                memory_bytes_max,
+                &mut |table: Table| {
+                    let omitted_rows: Vec<usize> = (0..table.rows())
+                        .filter(|row| !write_point(&table, *row, &mut lines))
+                        .collect();
+                    omitted.describe(&name.policy, &table, &omitted_rows, &mut lines);
+                    if lines.len() >= CHUNK_BYTES {
+                        is_connected = send(std::mem::take(&mut lines).into());
+                    }
+                    is_connected
+                },
+            )?;
         if !is_connected {
             return Ok(());
         }

@@ -1,6 +1,7 @@
 //! Exports a measurement as a standard Parquet file with the column `time` and one column for each tag and field.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use arrow_array::{
     ArrayRef, BooleanArray, Float64Array, Int64Array, RecordBatch, StringArray,
@@ -16,7 +17,9 @@ use export_protocol::{
 };
 use parquet::arrow::ArrowWriter;
 use points::{FieldColumn, FieldType, Strings, Table, Values};
-use storage::{Engine, StorageError, TableName, TimeSpan, arrow_type, coalesce, convert};
+use storage::{
+    Engine, PointOrder, StorageError, TableName, TimeSpan, arrow_type, coalesce, convert,
+};
 
 /// Sent if there are no points, since an empty response would indicate a failure.
 pub const NO_POINTS: &[u8] = b"no points";
@@ -59,30 +62,42 @@ pub fn write_parquet(
         engine.flush()?;
     }
 
+    // The columns are listed after the snapshot, so that they have room for all its values.
+    let started = Instant::now();
+    let snapshot = engine.snapshot_of(&table, time)?;
     let columns = FileColumns::new(
-        table.tag_keys(),
+        snapshot.tag_keys().into_iter().collect(),
         table.fields(),
         table.other_types(),
         unit,
         context,
     );
+    if snapshot.is_altered_since(started) {
+        return Err(StorageError::ChangedDuringRead(name.measurement.clone()));
+    }
+
     let mut writer: Option<ArrowWriter<Vec<u8>>> = None;
     let mut outcome = Ok(());
-    engine.visit_points(&table, time, memory_bytes_max, &mut |points| {
-        outcome = write_points(
-            &columns,
-            &mut writer,
-            &points,
-            memory_bytes_max / ROW_GROUP_DIVISOR,
-        );
-        if outcome.is_err() {
-            return false;
-        }
-        let Some(writer) = writer.as_mut() else {
-            return false;
-        };
-        send(std::mem::take(writer.inner_mut()).into())
-    })?;
+    snapshot.visit_points(
+        None,
+        PointOrder::BySeries,
+        memory_bytes_max,
+        &mut |points| {
+            outcome = write_points(
+                &columns,
+                &mut writer,
+                &points,
+                memory_bytes_max / ROW_GROUP_DIVISOR,
+            );
+            if outcome.is_err() {
+                return false;
+            }
+            let Some(writer) = writer.as_mut() else {
+                return false;
+            };
+            send(std::mem::take(writer.inner_mut()).into())
+        },
+    )?;
     let result =
         outcome.and_then(|()| writer.map_or(Ok(NO_POINTS.to_vec()), ArrowWriter::into_inner));
     match result {

@@ -6,9 +6,9 @@ use std::ops::Range;
 use bytes::Bytes;
 use correction_protocol::{Content, PointsLine, SeriesPoints, Time};
 use points::Table;
-use storage::{Engine, PointSelection, SeriesFilter, StorageError};
+use storage::{Engine, PointOrder, SeriesFilter, StorageError};
 
-use super::{CHUNK_BYTES, ExportRequest, selected_tables};
+use super::{CHUNK_BYTES, ExportRequest, list_tables};
 
 /// About the most values in one line. Its reader must hold a whole line in memory.
 const VALUES_PER_LINE: usize = 8192;
@@ -24,18 +24,12 @@ pub fn write_points(
     memory_bytes_max: usize,
     send: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<(), StorageError> {
-    let selection = PointSelection {
-        time: request.time,
-        series,
-        includes_memtable: true,
-    };
-
     let mut text = Vec::new();
     let mut is_connected = true;
-    for (_, table) in selected_tables(engine, request)?.1 {
-        engine.visit_points_with_fewest_downloads(
-            &table,
-            selection,
+    for (_, table) in list_tables(engine, request)?.tables {
+        engine.snapshot_of(&table, request.time)?.visit_points(
+            series,
+            PointOrder::FewestDownloads,
             memory_bytes_max,
             &mut |points| {
                 is_connected = line_ranges(&points).all(|rows| {

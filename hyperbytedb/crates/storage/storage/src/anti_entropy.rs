@@ -25,15 +25,12 @@
 mod cells;
 mod chunks;
 mod rows;
-mod slices;
 mod spans;
 mod stored_digests;
 
 pub use cells::{DigestCell, DigestQuery};
 pub(crate) use cells::{busy_hours, digest_cells, series_digests};
-pub use rows::PointSelection;
-pub(crate) use rows::{PointOrder, chunk_to_batch, visit_points, visit_rows};
-pub use slices::split_into_slices;
+pub(crate) use rows::visit_rows;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -43,18 +40,14 @@ use points::calendar::HOUR_NS;
 
 use crate::error::Result;
 use crate::files::FileHandle;
-use crate::memtable::run::SortedRun;
 use crate::quarantine;
 use crate::read::file_tombstones::matching_tombstones;
+use crate::read::point_batch::CHUNK_LIMITS;
 use crate::read::series_merge::{KeyFilter, SeriesMergeSpec, SeriesMerger};
-use crate::rows::retyped::MultiTypeFields;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::column_list::ColumnList;
 use crate::table::tombstone::DatabaseTombstone;
-
-/// The limits of one read: the approximate number of rows, and their memory in bytes.
-pub(crate) const CHUNK_LIMITS: (u64, u64) = (1 << 16, 16 << 20);
 
 /// Converts an inclusive range of hours to a time range in nanoseconds.
 fn hours_to_time_range(hours: (i64, i64)) -> TimeSpan {
@@ -63,33 +56,19 @@ fn hours_to_time_range(hours: (i64, i64)) -> TimeSpan {
 }
 
 /// A snapshot of a table's files and tombstones.
-pub(crate) struct TableSnapshot<'a> {
+pub(crate) struct FlushedTable<'a> {
     state: &'a EngineState,
     table: &'a Table,
     files: Vec<Arc<FileHandle>>,
-    /// Only an export that does not flush reads these.
-    runs: Vec<SortedRun>,
     columns: ColumnList,
-    /// Used only by exports; nodes compare and exchange values as they were written.
-    multi_type_fields: MultiTypeFields,
     tombstones: Vec<Arc<DatabaseTombstone>>,
     /// Keeps a request from waiting for an unreachable bucket once for each file.
     has_unreadable_footer: AtomicBool,
 }
 
-impl<'a> TableSnapshot<'a> {
+impl<'a> FlushedTable<'a> {
     pub fn new(table: &'a Table, state: &'a EngineState) -> Self {
-        Self::with_sources(table, state, false)
-    }
-
-    fn with_sources(table: &'a Table, state: &'a EngineState, includes_memtable: bool) -> Self {
         let inner = table.read();
-        let runs: Vec<SortedRun> = if includes_memtable {
-            inner.unflushed_runs().cloned().collect()
-        } else {
-            Vec::new()
-        };
-
         let tombstones = inner
             .tombstones
             .iter()
@@ -98,18 +77,16 @@ impl<'a> TableSnapshot<'a> {
                     .files
                     .iter()
                     .any(|file| tombstone.applies_to_file(file))
-                    || runs.iter().any(|run| tombstone.applies_to_run(run))
             })
             .map(|tombstone| tombstone.definition.clone())
             .collect();
-        let (columns, multi_type_fields) = inner.read_columns();
+        // Nodes compare and exchange values as they were written, without casts.
+        let (columns, _) = inner.read_columns();
         Self {
             state,
             table,
             files: inner.files.clone(),
             columns,
-            multi_type_fields,
-            runs,
             tombstones,
             has_unreadable_footer: AtomicBool::new(false),
         }

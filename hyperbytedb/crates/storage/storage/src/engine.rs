@@ -16,6 +16,7 @@ mod migration;
 mod missing;
 mod moved_node;
 mod progress;
+mod reads;
 mod recovery;
 mod repair;
 mod replicate;
@@ -49,13 +50,10 @@ use std::time::Duration;
 
 use crossbeam_channel::{Sender, bounded, unbounded};
 use parking_lot::{Mutex, RwLock};
-use points::TimeSpan;
 use tokio::sync::watch;
 
 use crate::ballast::Ballast;
 use crate::catalog::applied::AppliedState;
-use crate::catalog::database::Policy;
-use crate::catalog::record::TableName;
 use crate::catalog::{Catalog, CatalogIdentity};
 use crate::clock::{HybridClock, MonotonicClock, SystemClock, WallClock};
 use crate::compaction::compact_fully;
@@ -78,7 +76,6 @@ use crate::kv::check_stores_unmixed;
 use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
 use crate::purge::purge_loop;
-use crate::read::view::ReadView;
 use crate::retention::{RemovalScope, expire, worker::retention_loop};
 use crate::scrub::scrub_loop;
 use crate::state::{
@@ -214,67 +211,6 @@ impl Engine {
         Ok(())
     }
 
-    /// A consistent view of a measurement in an inclusive time range, or `None` if the measurement does not exist.
-    /// Expired points are excluded.
-    ///
-    /// # Errors
-    /// When the policy does not exist, or the table has lost a file whose points are still being fetched.
-    pub fn read_view(&self, name: &TableName, time_range: TimeSpan) -> Result<Option<ReadView>> {
-        let now_ns = self.state.clock.now_ns();
-        self.view_from(name, time_range, |policy| policy.cutoff(now_ns))
-    }
-
-    /// Returns the earliest time of a policy that a continuous query can read now, in nanoseconds since 1970.
-    /// Continuous queries see all points that are still on disk, since an interval may begin with points that have just
-    /// expired for other readers.
-    #[must_use]
-    pub fn retained_since(&self, policy: &Policy) -> i64 {
-        let now_ns = self.state.clock.now_ns();
-        policy.retained_since(now_ns, self.state.config.layout.partition_ns)
-    }
-
-    /// Like [`Engine::read_view`], but includes expired points that are still on disk.
-    ///
-    /// # Errors
-    /// See [`Engine::read_view`].
-    pub fn read_view_with_expired(
-        &self,
-        name: &TableName,
-        time_range: TimeSpan,
-    ) -> Result<Option<ReadView>> {
-        let now_ns = self.state.clock.now_ns();
-        self.view_from(name, time_range, |policy| {
-            self.state.retained_since(policy, now_ns)
-        })
-    }
-
-    fn view_from(
-        &self,
-        name: &TableName,
-        time_range: TimeSpan,
-        earliest_time: impl FnOnce(&Policy) -> i64,
-    ) -> Result<Option<ReadView>> {
-        let (table, policy) = {
-            let schema = self.state.schema.read();
-            let policy = schema
-                .database(&name.database)?
-                .policy(Some(&name.policy))?
-                .clone();
-            (schema.table(name).cloned(), policy)
-        };
-        let Some(table) = table else {
-            return Ok(None);
-        };
-        self.check_complete(&table)?;
-        let time = TimeSpan::new(
-            time_range.first.max(earliest_time(&policy)),
-            time_range.last,
-        );
-        let data = self.state.data_files.clone();
-        let summaries = self.state.summaries.clone();
-        Ok(Some(ReadView::new(table, time, data, summaries)))
-    }
-
     /// Calls `read` with the schema.
     pub fn with_schema<T>(&self, read: impl FnOnce(&Schema) -> T) -> T {
         read(&self.state.schema.read())
@@ -349,6 +285,13 @@ impl Engine {
     #[must_use]
     pub fn is_clock_suspect(&self) -> bool {
         self.state.retention.is_suspended()
+    }
+
+    /// Compares the wall clock with the expected time now, and returns false if it is suspect. [`Engine::is_clock_suspect`]
+    /// tells only what the last removal of expired points has found.
+    #[must_use]
+    pub fn is_clock_trusted(&self) -> bool {
+        self.state.is_clock_trusted()
     }
 
     /// Accepts the current time of the wall clock as correct.

@@ -68,6 +68,8 @@ pub enum StorageError {
         "measurement {0:?} was renamed concurrently: SHOW MEASUREMENTS lists the current names"
     )]
     ConcurrentRename(String),
+    #[error("measurement {0:?} was dropped, altered or corrected during the read: run it again")]
+    ChangedDuringRead(String),
     #[error("database {0:?} was renamed or dropped during the request: try again")]
     DatabaseReplaced(String),
     #[error(
@@ -366,6 +368,7 @@ impl StorageError {
             StorageError::InvalidPolicy(_) => Some("invalid_policy"),
             StorageError::DatabaseExists(_) => Some("database_exists"),
             StorageError::ConcurrentRename(_) => Some("renamed_meanwhile"),
+            StorageError::ChangedDuringRead(_) => Some("changed_meanwhile"),
             StorageError::DatabaseReplaced(_) => Some("database_replaced"),
             StorageError::TooManyOldNames { .. } => Some("too_many_old_names"),
             StorageError::QueryChanged => Some("query_changed"),

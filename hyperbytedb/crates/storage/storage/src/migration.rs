@@ -28,10 +28,10 @@ pub use digests::OriginDigests;
 pub(crate) use digests::digests;
 pub(crate) use values::visit_values;
 
-use crate::anti_entropy::CHUNK_LIMITS;
 use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
 use crate::error::Result;
+use crate::read::point_batch::CHUNK_LIMITS;
 use crate::read::series_merge::{
     KeyFilter, MergedBatch, SeriesKeyFn, SeriesMergeSpec, SeriesMerger,
 };

@@ -2,7 +2,9 @@
 //!
 //! A source is a data file or a sorted run in memory. A `ReadView` copies the table's lists of files, runs and
 //! tombstones while holding the table lock once. Sources are immutable and reference-counted, so later writes, flushes
-//! and compactions do not change what the view reads, and they do not have to wait for the query.
+//! and compactions do not change what the view reads, and they do not have to wait for the query. The view does not
+//! copy the table's series, but notes the moment of their index (`view_series`). A read that has several parts takes one
+//! `TableSnapshot`, and derives the view of each part from it.
 //!
 //! # Merge only where necessary
 //!
@@ -39,19 +41,24 @@
 pub mod cast_report;
 pub mod duplicates;
 pub mod file_part;
+pub mod file_slices;
 pub mod file_tombstones;
 pub mod merge_part;
 mod overlap;
 pub mod page_bounds;
 pub mod part_stream;
+pub mod point_batch;
 pub mod point_lookup;
+pub mod points;
 mod row_bytes;
 pub mod run_part;
 pub mod series_merge;
 mod series_times;
 pub mod series_with_points;
+pub mod snapshot;
 pub mod summary_part;
 pub mod summary_plan;
 mod time_cuts;
 pub mod view;
+mod view_series;
 mod windows;

@@ -16,6 +16,7 @@ pub mod budget;
 pub mod filter;
 pub mod filter_index;
 pub mod load;
+pub mod moment;
 pub mod order;
 pub mod select;
 pub mod tag_index;
@@ -48,6 +49,8 @@ pub struct SeriesIndex {
     tags: TagIndex,
     /// The number of dropped series.
     drop_count: u64,
+    /// The latest dropped series in the order of their drops, for readers that began before those.
+    drop_log: Vec<SeriesId>,
     /// Dropped series that may still have rows in memory.
     dropped: SeriesSet,
     /// Bytes of keys of dropped series.
@@ -68,6 +71,7 @@ impl Default for SeriesIndex {
             live: SeriesSet::new(),
             tags: TagIndex::default(),
             drop_count: 0,
+            drop_log: Vec::new(),
             dropped: SeriesSet::new(),
             dropped_bytes: 0,
             first_unpersisted: 0,
@@ -240,6 +244,7 @@ impl SeriesIndex {
             return;
         }
         self.drop_count += 1;
+        self.drop_log.push(id);
         self.dropped.insert(id);
         let key = key_at(&self.keys, &self.ends, id);
         self.dropped_bytes += key.len();
@@ -296,7 +301,8 @@ impl SeriesIndex {
         self.dropped_bytes > MIN_RECLAIM_BYTES && self.dropped_bytes > self.keys.len() / 2
     }
 
-    /// Frees the keys of dropped series; they must not be read afterwards. Each such series then takes eight bytes.
+    /// Frees the keys of dropped series; neither they nor an earlier moment may be read afterwards. Each such series
+    /// then takes eight bytes.
     pub fn free_dropped(&mut self) {
         let mut keys = Vec::with_capacity(self.keys.len().saturating_sub(self.dropped_bytes));
         let mut start = 0;
@@ -313,6 +319,7 @@ impl SeriesIndex {
             *end = keys.len() as u64;
         }
         self.keys = keys;
+        self.drop_log = Vec::new();
     }
 
     /// The number of ids issued so far, including those of dropped series.

@@ -19,6 +19,7 @@ use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
 use crate::table::column_list::ColumnList;
 use crate::table::overlaps::OverlapCache;
+use crate::table::removals::Removals;
 use crate::table::tombstone::{DatabaseTombstone, MatchedSeries, Tombstones};
 use crate::table::watch::WriteWatch;
 
@@ -27,6 +28,7 @@ pub mod column_list;
 pub mod columns;
 pub mod overlaps;
 pub mod read_types;
+pub mod removals;
 pub mod schema;
 pub mod series_bounds;
 pub mod sources;
@@ -64,6 +66,7 @@ pub(crate) struct TableInner {
     dropped_before_freeze: SeriesSet,
     pub files: Vec<Arc<FileHandle>>,
     pub tombstones: Tombstones,
+    pub removals: Removals,
     /// The columns have changed since the catalog recorded them.
     pub schema_changed: bool,
     /// Watches that record which series are written to while a search for empty series is running.
@@ -118,7 +121,13 @@ impl Table {
     pub(crate) fn sync_with_database(&self, database: &Database) {
         *self.name.write() = Arc::new(database.current_table_name(&self.stored_name));
         let types = database.declared_types.get(&self.stored_name.measurement);
-        self.write().declared_types = types.cloned().unwrap_or_default();
+        let types = types.cloned().unwrap_or_default();
+
+        let mut inner = self.write();
+        if inner.declared_types != types && inner.has_fields() {
+            inner.removals.record_new_types();
+        }
+        inner.declared_types = types;
     }
 
     pub(crate) fn read(&self) -> RwLockReadGuard<'_, TableInner> {
@@ -153,7 +162,9 @@ impl Table {
         const INTERNAL_REFERENCES: usize = 2;
         let mut inner = self.write();
         // Queries that acquire the table from now on cannot see the dropped series, so only current holders matter.
-        if inner.series.has_many_dropped() && Arc::strong_count(self) <= INTERNAL_REFERENCES {
+        // Once the table is dropped, a query may hold the reference that is counted for the schema.
+        let has_no_reader = Arc::strong_count(self) <= INTERNAL_REFERENCES && !self.is_dropped();
+        if inner.series.has_many_dropped() && has_no_reader {
             inner.series.free_dropped();
         }
     }
@@ -288,6 +299,7 @@ impl TableInner {
         self.tombstones
             .push(tombstone.clone(), matched, series, columns);
         self.drop_columns(&tombstone, &[]);
+        self.removals.record_tombstone(tombstone.tombstone.kind());
     }
 
     /// Starts recording which series receive rows with a version above `after`.

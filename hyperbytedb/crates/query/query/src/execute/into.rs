@@ -17,6 +17,7 @@ use crate::output::SelectOutput;
 use crate::plan::{PlanSource, SelectPlan, plan, plan_within, sources};
 use crate::scan::{FieldType, ScanReader, TimeSpan};
 use crate::schema::SchemaView;
+use crate::select::plan_with_snapshot;
 use crate::shard::type_changes_for_copy;
 use crate::window::ALL_TIMES;
 
@@ -48,7 +49,9 @@ pub fn execute_into(
     context: &QueryContext,
     visit: &mut dyn FnMut(SelectIntoPart<'_>) -> Result<(), QueryError>,
 ) -> Result<(), QueryError> {
-    let combined_plan = plan(statement, schema, context)?;
+    let (combined_plan, reader) = plan_with_snapshot(statement, schema, reader, context)?;
+    let reader = &reader;
+
     let target_name = statement.target.as_ref().map(|target| &target.name);
     let keeps_names = target_name == Some(&MeasurementName::BackReference);
     if !keeps_names || !has_conflicting_types(&combined_plan, &mut HashMap::new()) {
@@ -65,6 +68,8 @@ pub fn execute_into(
         });
     }
 
+    // All parts are planned before the first is copied, while the schema is still that of the snapshot.
+    let mut parts = Vec::new();
     for (measurement, sources) in split_by_measurement(statement, schema, context)? {
         context.check()?;
         let single_statement = restrict_statement(statement, sources);
@@ -82,8 +87,17 @@ pub fn execute_into(
             Err(_) => (vec![ALL_TIMES], FloatFields::new()),
         };
 
-        for (index, period) in periods.into_iter().enumerate() {
-            let period_plan = plan_within(&single_statement, schema, context, period);
+        let plan_period = |period| plan_within(&single_statement, schema, context, period);
+        let plans: Vec<_> = periods
+            .into_iter()
+            .map(|period| (period, plan_period(period)))
+            .collect();
+        parts.push((measurement, floats, plans));
+    }
+
+    for (measurement, floats, plans) in parts {
+        context.check()?;
+        for (index, (period, period_plan)) in plans.into_iter().enumerate() {
             let output =
                 match period_plan.and_then(|period_plan| run_plan(&period_plan, reader, context)) {
                     // `mean(value)` must skip a measurement whose `value` is a string, as it does in a plain `SELECT`.

@@ -36,17 +36,19 @@ mod units;
 mod winners;
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use storage::Engine;
 
 use self::nearest_rows::NarrowedView;
 use self::units::ScanUnits;
-use super::open::{Snapshot, ViewSource, open_view};
+use super::open::{ViewSource, open_view};
 use super::plan::base_plan;
+use super::snapshot::Snapshot;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::{
-    BatchStream, GroupVisitor, Scan, ScanOutput, ScanPlan, ScanReader, TableName, TimeSpan,
+    BatchStream, GroupVisitor, KeptTables, Scan, ScanOutput, ScanPlan, ScanReader, TableName,
 };
 
 pub use series::{FieldPoints, SeriesPoints, SeriesScan, SeriesStream};
@@ -78,17 +80,27 @@ impl DirectReader {
         }
     }
 
-    /// Keeps some tables as they are now, for [`DirectReader::at`].
+    /// Keeps a table as it is now, if the reader has a snapshot that lacks it. Returns false if the fields that the caller
+    /// has looked up since `looked_up_at` may not be those of the kept table.
     ///
     /// # Errors
-    /// When a policy does not exist, a table is known to lack points, or the statement must stop.
-    pub fn snapshot(
+    /// When the policy does not exist, or the table is known to lack points.
+    pub fn keep(
         &self,
-        tables: Vec<TableName>,
-        time: TimeSpan,
+        table: &TableName,
+        looked_up_at: Instant,
         context: &QueryContext,
-    ) -> Result<Snapshot, QueryError> {
-        self.views.snapshot(tables, time, context)
+    ) -> Result<bool, QueryError> {
+        let Some(snapshot) = &self.views.snapshot else {
+            return Ok(true);
+        };
+        let kept = snapshot.keep(&self.views.engine, table, &context.scan_budget)?;
+        Ok(kept.is_none_or(|kept| !kept.is_altered_since(looked_up_at)))
+    }
+
+    #[must_use]
+    pub fn snapshot(&self) -> Option<&Snapshot> {
+        self.views.snapshot.as_ref()
     }
 
     /// A reader of the tables of a snapshot, or else of the present ones.
@@ -101,7 +113,7 @@ impl DirectReader {
 
     /// Opens a scan; `None` if the measurement does not exist.
     fn open(&self, scan: &Scan, context: &QueryContext) -> Result<Option<ScanUnits>, QueryError> {
-        ScanUnits::open(&self.views, scan, None, self.max_threads, context)
+        ScanUnits::open(&self.views, scan, self.max_threads, context)
     }
 }
 
@@ -128,7 +140,23 @@ impl ScanReader for DirectReader {
             ScanUnits::with_summaries(view, scan, fully_filtered, self.max_threads, context)?;
         context.scan_budget.check(units.cost(&scan.output))?;
         span.record("rows", units.rows as i64);
-        ranges::read(&self.views, scan, &units, self.max_threads, context)
+        ranges::read(scan, &units, self.max_threads, context)
+    }
+
+    fn with_snapshot(
+        &self,
+        tables: &[&TableName],
+        planned_at: Instant,
+        context: &QueryContext,
+    ) -> Result<KeptTables, QueryError> {
+        let reader = self.at(Some(Snapshot::default()));
+        for table in tables {
+            context.check()?;
+            if !reader.keep(table, planned_at, context)? {
+                return Ok(KeptTables::Altered(table.measurement.clone()));
+            }
+        }
+        Ok(KeptTables::Reader(Arc::new(reader)))
     }
 
     fn visit_groups(

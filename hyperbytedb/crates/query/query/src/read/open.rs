@@ -1,26 +1,22 @@
 //! Opens a scan: selects series in the series index, before any row is read.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use storage::{Engine, ReadView, TableName, TimeSpan};
 
 use super::cost::FILE_OPEN_COST;
+use super::snapshot::{Snapshot, take};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::{Condition, Predicate, Scan};
 use crate::scan_budget::SERIES_PER_COST_UNIT;
 use crate::scan_budget::ScanBudget;
 
-/// The views of some tables at one moment.
-#[derive(Clone)]
-pub struct Snapshot(Arc<BTreeMap<TableName, ReadView>>);
-
 /// Where scans get their views.
 #[derive(Clone)]
 pub struct ViewSource {
     pub engine: Arc<Engine>,
-    /// If set, tables are read as they are in it, and other tables do not exist.
+    /// Without it, each scan reads its table as it is then.
     pub snapshot: Option<Snapshot>,
 }
 
@@ -32,26 +28,11 @@ impl ViewSource {
         budget: &ScanBudget,
     ) -> Result<Option<ReadView>, QueryError> {
         Ok(match &self.snapshot {
-            Some(Snapshot(views)) => views.get(table).map(|view| view.within(time)),
-            None if budget.reads_expired() => self.engine.read_view_with_expired(table, time)?,
-            None => self.engine.read_view(table, time)?,
+            Some(snapshot) => snapshot
+                .keep(&self.engine, table, budget)?
+                .map(|kept| kept.view(time)),
+            None => take(&self.engine, table, budget)?.map(|taken| taken.view(time)),
         })
-    }
-
-    pub fn snapshot(
-        &self,
-        tables: Vec<TableName>,
-        time: TimeSpan,
-        context: &QueryContext,
-    ) -> Result<Snapshot, QueryError> {
-        let mut views = BTreeMap::new();
-        for table in tables {
-            context.check()?;
-            if let Some(view) = self.view(&table, time, &context.scan_budget)? {
-                views.insert(table, view);
-            }
-        }
-        Ok(Snapshot(Arc::new(views)))
     }
 }
 
@@ -81,13 +62,13 @@ pub fn open_view(
         // Other requests must not wait for remote files, so an inline request fails here.
         budget.check(u64::MAX)?;
     }
-    let series = view.table.series_count() as u64;
+    let series = view.table_series_count();
     budget.check(series / SERIES_PER_COST_UNIT + view.files.len() as u64 * FILE_OPEN_COST)?;
     let Some(Predicate { condition, .. }) = &scan.filter else {
         return Ok(Some((view, true)));
     };
     if let Some(filter) = condition.series_filter() {
-        view.select(context.select_series(&view.table, &filter)?);
+        view.select(context.select_series(&view, &filter)?);
     }
     Ok(Some((view, matches!(condition, Condition::Tags(_)))))
 }

@@ -7,7 +7,7 @@ use crate::scan::ScanPlan;
 /// The part of a scan's plan that follows from its view.
 #[must_use]
 pub fn base_plan(view: &ReadView) -> ScanPlan {
-    let total_series = view.table.series_count() as u64;
+    let total_series = view.table_series_count();
     ScanPlan {
         series: view.selection().map_or(total_series, SeriesSet::len),
         total_series,

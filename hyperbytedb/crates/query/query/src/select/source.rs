@@ -21,15 +21,15 @@ use crate::plan::filter::{TableFilter, for_table};
 use crate::plan::predicate;
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
 use crate::scan::{
-    Condition, EndRows, FieldRef, FieldType, Predicate, Scan, ScanOutput, ScanReader, TimeSpan,
-    TopN,
+    Condition, EndRows, FieldRef, FieldType, Predicate, Scan, ScanOutput, TimeSpan, TopN,
 };
+use crate::select::StatementReader;
 use crate::slices::CELL_BYTES;
 
 /// The context that all steps of a statement share.
 #[derive(Clone)]
 pub struct ScanContext<'a> {
-    pub reader: &'a dyn ScanReader,
+    pub reader: StatementReader<'a>,
     pub context: &'a QueryContext,
     pub budget: MemoryBudget,
     /// By measurement, the series to which `SLIMIT` and `SOFFSET` restrict all scans.

@@ -8,7 +8,7 @@ use foldhash::fast::FixedState;
 use points::calendar::HOUR_NS;
 
 use super::spans::{HourSpan, split_into_spans};
-use super::{TableSnapshot, hours_to_time_range};
+use super::{FlushedTable, hours_to_time_range};
 use crate::clock::Version;
 use crate::digest::cache::{DigestCache, SpanDigests};
 use crate::digest::{Digest, field_hash, hour_range, series_hash, visit_hourly_digests};
@@ -45,7 +45,7 @@ pub struct DigestCell {
 
 /// The digests of the cells that have values, in time order.
 pub(crate) fn digest_cells(
-    snapshot: &TableSnapshot<'_>,
+    snapshot: &FlushedTable<'_>,
     cache: &DigestCache,
     query: &DigestQuery,
 ) -> Result<Vec<DigestCell>> {
@@ -104,7 +104,7 @@ pub(crate) fn digest_cells(
 
 /// Returns the digests for the range `hours` within `span`. Reads the files if the digests are not cached.
 fn span_digests(
-    snapshot: &TableSnapshot<'_>,
+    snapshot: &FlushedTable<'_>,
     cache: &DigestCache,
     span: &HourSpan,
     files: &[Arc<FileHandle>],
@@ -136,7 +136,7 @@ fn span_digests(
     Ok(digests)
 }
 
-fn is_recent(snapshot: &TableSnapshot<'_>, hour: i64) -> bool {
+fn is_recent(snapshot: &FlushedTable<'_>, hour: i64) -> bool {
     snapshot
         .files
         .iter()
@@ -145,7 +145,7 @@ fn is_recent(snapshot: &TableSnapshot<'_>, hour: i64) -> bool {
 
 /// The digest of each of the `hours`, and perhaps of other hours of `span`.
 fn hourly_digests(
-    snapshot: &TableSnapshot<'_>,
+    snapshot: &FlushedTable<'_>,
     cache: &DigestCache,
     span: &HourSpan,
     files: &[Arc<FileHandle>],
@@ -196,7 +196,7 @@ fn from_hourly(hourly: Vec<(i64, Digest)>) -> SpanDigests {
 }
 
 /// The cache key: a hash of everything that a digest depends on.
-fn cache_key(snapshot: &TableSnapshot<'_>, files: &[Arc<FileHandle>], hours: (i64, i64)) -> u64 {
+fn cache_key(snapshot: &FlushedTable<'_>, files: &[Arc<FileHandle>], hours: (i64, i64)) -> u64 {
     let mut hasher = FixedState::default().build_hasher();
     hours.hash(&mut hasher);
     for file in files {
@@ -208,7 +208,7 @@ fn cache_key(snapshot: &TableSnapshot<'_>, files: &[Arc<FileHandle>], hours: (i6
 }
 
 fn compute_digests(
-    snapshot: &TableSnapshot<'_>,
+    snapshot: &FlushedTable<'_>,
     files: &[Arc<FileHandle>],
     hours: (i64, i64),
     below: Option<Version>,
@@ -235,7 +235,7 @@ fn compute_digests(
 
 /// Computes the digest of each series over an inclusive range of hours. The result is keyed by series hash.
 pub(crate) fn series_digests(
-    snapshot: &TableSnapshot<'_>,
+    snapshot: &FlushedTable<'_>,
     hours: (i64, i64),
 ) -> Result<BTreeMap<u64, Digest>> {
     let fields: Vec<u64> = snapshot.columns.iter().map(field_hash).collect();

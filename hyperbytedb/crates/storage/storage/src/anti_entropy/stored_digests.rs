@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use super::TableSnapshot;
+use super::FlushedTable;
 use crate::catalog::CatalogTransaction;
 use crate::catalog::digests::FileDigests;
 use crate::digest::Digest;
@@ -16,7 +16,7 @@ use crate::files::FileHandle;
 /// file takes no longer than reading its digests.
 const MIN_ROWS_PER_HOUR: u64 = 16;
 
-impl TableSnapshot<'_> {
+impl FlushedTable<'_> {
     /// The stored digests of a file, if the catalog has them and no delete has changed them since.
     pub fn load_digests(&self, file: &FileHandle) -> Result<Option<Vec<(i64, Digest)>>> {
         let stored = self

@@ -104,15 +104,21 @@ fn find_empty_series(
     if candidates.is_empty() {
         return Ok(candidates);
     }
-    let (runs, mut files, tombstones) = {
+    let (moment, runs, mut files, tombstones) = {
         let inner = table.read();
         let runs: Vec<_> = inner.unflushed_runs().cloned().collect();
-        (runs, inner.files.clone(), inner.tombstones.clone())
+        (
+            inner.series.moment(),
+            runs,
+            inner.files.clone(),
+            inner.tombstones.clone(),
+        )
     };
     // Most series are in the latest files.
     files.sort_by_key(|file: &Arc<FileHandle>| std::cmp::Reverse(file.max_time));
     let sources = PointSources {
         table,
+        moment: &moment,
         runs: &runs,
         files: &files,
         tombstones: &tombstones,
@@ -163,6 +169,7 @@ fn remove_table_if(
     transaction.remove_table(name);
     mark_files_as_garbage(&mut transaction, &tables);
     state.catalog.commit(transaction)?;
+    tables[0].write().removals.mark_emptied();
     let removed = state.schema.write().remove_tables(|other| other == name);
     // If points are left in memory, the delete that hides them has already decided when they are flushed.
     release_tables(state, &removed);

@@ -3,12 +3,10 @@
 use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
-use points::TimeSpan;
 use points::calendar::HOUR_NS;
 
 use crate::anti_entropy::{
-    DigestCell, DigestQuery, PointOrder, PointSelection, TableSnapshot, busy_hours, digest_cells,
-    series_digests, visit_points, visit_rows,
+    DigestCell, DigestQuery, FlushedTable, busy_hours, digest_cells, series_digests, visit_rows,
 };
 use crate::catalog::record::TableName;
 use crate::clock::Version;
@@ -17,7 +15,6 @@ use crate::engine::Engine;
 use crate::error::{Result, StorageError};
 use crate::quarantine;
 use crate::state::EngineState;
-use crate::table::Table;
 use crate::wal::{WalGap, WalPosition, decode_entry};
 use crate::worker::run_isolated;
 use crate::write::admit::admit_rows;
@@ -109,75 +106,17 @@ impl Engine {
         })
     }
 
-    /// Passes a measurement's flushed points in an inclusive time range to `visit` until it returns false. The points
-    /// are sorted by tags, then by time. Expired points are left out. Each batch takes a small part of
-    /// `memory_bytes_max`.
-    ///
-    /// # Errors
-    /// When a file is missing or corrupt.
-    pub fn visit_points(
-        &self,
-        table: &Table,
-        time_range: TimeSpan,
-        memory_bytes_max: usize,
-        visit: &mut dyn FnMut(points::Table) -> bool,
-    ) -> Result<()> {
-        let selection = PointSelection::flushed(time_range);
-        let order = PointOrder::BySeries;
-        self.visit_points_in_order(table, selection, order, memory_bytes_max, visit)
-    }
-
-    /// Like [`Engine::visit_points`], for a caller that does not need each series in one piece. If the range has evicted
-    /// files, it is read in one slice of time after the other, so that each file is downloaded about once.
-    ///
-    /// # Errors
-    /// When a file is missing or corrupt.
-    pub fn visit_points_with_fewest_downloads(
-        &self,
-        table: &Table,
-        selection: PointSelection<'_>,
-        memory_bytes_max: usize,
-        visit: &mut dyn FnMut(points::Table) -> bool,
-    ) -> Result<()> {
-        let order = PointOrder::FewestDownloads;
-        self.visit_points_in_order(table, selection, order, memory_bytes_max, visit)
-    }
-
-    fn visit_points_in_order(
-        &self,
-        table: &Table,
-        mut selection: PointSelection<'_>,
-        order: PointOrder,
-        memory_bytes_max: usize,
-        visit: &mut dyn FnMut(points::Table) -> bool,
-    ) -> Result<()> {
-        let Some(policy) = self.state.policy_for(&table.stored_name) else {
-            return Ok(());
-        };
-        self.check_complete(table)?;
-        let cutoff = policy.cutoff(self.state.clock.now_ns());
-        selection.time.first = selection.time.first.max(cutoff);
-        visit_points(
-            &self.state,
-            table,
-            selection,
-            order,
-            memory_bytes_max,
-            visit,
-        )
-    }
-
     fn with_table_snapshot<T: Send + Default>(
         &self,
         name: &TableName,
-        read: impl FnOnce(&TableSnapshot<'_>) -> Result<T> + Send,
+        read: impl FnOnce(&FlushedTable<'_>) -> Result<T> + Send,
     ) -> Result<T> {
         self.check_trusted()?;
         let table = self.state.schema.read().stored_table(name).cloned();
         let Some(table) = table else {
             return Ok(T::default());
         };
-        let snapshot = TableSnapshot::new(&table, &self.state);
+        let snapshot = FlushedTable::new(&table, &self.state);
         match run_isolated("compare", true, || read(&snapshot)) {
             Ok(Ok(result)) => result.or_else(|error| {
                 if self.state.replication.source.is_some() {

@@ -29,7 +29,7 @@ impl Engine {
         })
     }
 
-    /// Like [`Engine::fields_in`], for a reader of [`Engine::read_view_with_expired`].
+    /// Like [`Engine::fields_in`], for a reader of [`Engine::table_snapshot_with_expired`].
     ///
     /// # Errors
     /// See [`Engine::fields_in`].

@@ -41,7 +41,8 @@ impl Engine {
     /// returns the time up to which reading them gives exact results. Triggers no flush or compaction.
     ///
     /// # Errors
-    /// When there is no such database or policy.
+    /// When there is no such database or policy, or one of the files is known to be corrupt or missing. Other programs
+    /// do not verify checksums, and would read wrong values from it.
     pub fn list_files(
         &self,
         database: &str,
@@ -66,6 +67,15 @@ impl Engine {
         let overlaps = |file: &&Arc<FileHandle>| file.time_span().overlaps(time_range);
         let mut files: Vec<&Arc<FileHandle>> = inner.files.iter().filter(overlaps).collect();
         files.sort_by_key(|file| (file.min_time, file.id));
+
+        let data_files = &self.state.data_files;
+        if let Some(error) = files
+            .iter()
+            .find_map(|file| data_files.corruption(&file.path))
+        {
+            return Err(error);
+        }
+
         let exact_until =
             first_inexact_time(&inner, &files).filter(|from| *from <= time_range.last);
         let cutoff = policy.cutoff(self.now_ns());
@@ -95,10 +105,9 @@ impl Engine {
             return Vec::new();
         };
 
-        let retained = TimeSpan::new(
-            time_range.first.max(policy.cutoff(self.now_ns())),
-            time_range.last,
-        );
+        let cutoff = policy.cutoff(self.now_ns());
+        let is_cutoff_suspect = cutoff > i64::MIN && !self.is_clock_trusted();
+        let retained = TimeSpan::new(time_range.first.max(cutoff), time_range.last);
         let warned_times = self.warned_times(name);
 
         let inner = table.read();
@@ -152,6 +161,10 @@ impl Engine {
             let day_span = TimeSpan::new(start, start.saturating_add(DAY_NS - 1));
             if warned_times.iter().any(|time| time.overlaps(day_span)) {
                 fingerprint += "? ";
+            }
+            // The hidden part of this day shows again if the clock is corrected.
+            if is_cutoff_suspect && start < cutoff {
+                fingerprint += "~ ";
             }
             DayFingerprint { start, fingerprint }
         });

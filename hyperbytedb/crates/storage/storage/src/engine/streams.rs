@@ -10,13 +10,13 @@ use std::sync::{Arc, Weak};
 use points::calendar::DAY_NS;
 use points::{Table as PointTable, TimeSpan};
 
-use crate::anti_entropy::{CHUNK_LIMITS, chunk_to_batch};
 use crate::catalog::permission::ResourceId;
 use crate::catalog::stream::{Stream, StreamChange, StreamPosition, StreamProgress};
 use crate::clock::Version;
 use crate::ddl;
 use crate::engine::Engine;
 use crate::error::Result;
+use crate::read::point_batch::{CHUNK_LIMITS, chunk_to_batch};
 use crate::read::series_merge::{MergedBatch, SeriesKeyFn, SeriesMergeSpec, SeriesMerger};
 use crate::rows::Rows;
 use crate::rows::hidden::{Hidden, TombstoneFilter};

@@ -8,8 +8,8 @@ use points::digest::{ValueDigest, visit_digests};
 use super::{
     OriginClassifier, ValueOrigin, VerifyScope, origin_masks, scope_tables, visit_batches,
 };
-use crate::anti_entropy::chunk_to_batch;
 use crate::error::Result;
+use crate::read::point_batch::chunk_to_batch;
 use crate::state::EngineState;
 use crate::table::Table;
 

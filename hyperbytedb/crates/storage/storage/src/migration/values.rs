@@ -5,8 +5,9 @@ use points::TimeSpan;
 use super::{
     OriginClassifier, ValueOrigin, VerifyScope, origin_masks, scope_tables, visit_batches_while,
 };
-use crate::anti_entropy::{chunk_to_batch, split_into_slices};
 use crate::error::Result;
+use crate::read::file_slices::split_into_slices;
+use crate::read::point_batch::chunk_to_batch;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::write::dropped_fields::remove_empty_rows;

@@ -7,8 +7,9 @@ use parking_lot::Mutex;
 
 use super::series_list::SeriesList;
 use super::series_ranges::{SeriesReader, SeriesSpan};
+use crate::series::SeriesId;
+use crate::series::moment::SeriesAt;
 use crate::series::tag_index::SeriesSet;
-use crate::series::{SeriesId, SeriesIndex};
 
 /// Higher than any series id.
 const NO_SERIES: SeriesId = SeriesId::MAX;
@@ -23,17 +24,28 @@ pub fn is_narrow_selection(selection: &SeriesSet, file_series: u64) -> bool {
 pub struct FileSeries {
     list: SeriesList,
     is_sorted: bool,
-    ids: Mutex<Option<Arc<FileSeriesIds>>>,
+    /// For the present index, and for the latest reader of an outdated one, so that neither evicts the other's ids.
+    ids: Mutex<[Option<Arc<FileSeriesIds>>; 2]>,
 }
 
 /// The series ids of a file, valid until the index changes them.
 struct FileSeriesIds {
     /// [`NO_SERIES`] for series that are missing in the index.
     ids: Vec<SeriesId>,
-    /// The state of the index when `ids` was computed. `drop_count` is its number of dropped series. `issued_ids` is
-    /// its number of issued ids, and is set only if one of the file's series was missing from the index.
+    /// The state of the index when `ids` was computed. `drop_count` is its number of dropped series. `first_unknown`
+    /// is its lowest unused id, and is set only if one of the file's series was missing from the index.
     drop_count: u64,
-    issued_ids: Option<usize>,
+    first_unknown: Option<SeriesId>,
+}
+
+impl FileSeriesIds {
+    /// Returns true if the ids below `index.first_unknown()` are those of `index`, and none is missing.
+    fn fit(&self, index: &SeriesAt<'_>) -> bool {
+        self.drop_count == index.drop_count()
+            && self
+                .first_unknown
+                .is_none_or(|id| id >= index.first_unknown())
+    }
 }
 
 impl FileSeries {
@@ -43,7 +55,7 @@ impl FileSeries {
         Self {
             list,
             is_sorted,
-            ids: Mutex::new(None),
+            ids: Mutex::default(),
         }
     }
 
@@ -69,7 +81,7 @@ impl FileSeries {
     pub fn visit(
         &self,
         text: &str,
-        index: &SeriesIndex,
+        index: &SeriesAt<'_>,
         selection: Option<&SeriesSet>,
         mut visit: impl FnMut(usize, SeriesId),
     ) {
@@ -78,7 +90,7 @@ impl FileSeries {
                 if self.is_sorted && is_narrow_selection(selection, self.list.count() as u64) =>
             {
                 let locate = |id| Some((self.list.find(index.key(id))?, id));
-                let live = selection.iter().filter(|id| index.is_live(*id));
+                let live = selection.iter().filter(|id| index.contains(*id));
                 let mut positions: Vec<(usize, SeriesId)> = live.filter_map(locate).collect();
                 positions.sort_unstable();
                 for (position, id) in positions {
@@ -94,44 +106,40 @@ impl FileSeries {
         &self,
         text: &str,
         positions: Range<usize>,
-        index: &SeriesIndex,
+        index: &SeriesAt<'_>,
         selection: Option<&SeriesSet>,
         mut visit: impl FnMut(usize, SeriesId),
     ) {
+        let first_unknown = index.first_unknown();
         let ids = self.ids(text, index);
         let ids = ids.ids.iter().enumerate().take(positions.end);
         for (position, id) in ids.skip(positions.start) {
-            if *id != NO_SERIES && selection.is_none_or(|selection| selection.contains(*id)) {
+            if *id < first_unknown && selection.is_none_or(|selection| selection.contains(*id)) {
                 visit(position, *id);
             }
         }
     }
 
-    fn ids(&self, text: &str, index: &SeriesIndex) -> Arc<FileSeriesIds> {
-        if let Some(cached) = &*self.ids.lock()
-            && cached.drop_count == index.drop_count()
-            && cached
-                .issued_ids
-                .is_none_or(|count| count == index.issued_ids())
-        {
+    fn ids(&self, text: &str, index: &SeriesAt<'_>) -> Arc<FileSeriesIds> {
+        if let Some(cached) = self.ids.lock().iter().flatten().find(|ids| ids.fit(index)) {
             return cached.clone();
         }
 
         let ids = self
             .look_up_ids(text, index)
             .expect("the same reader has decoded the list from this text");
-        let issued_ids = ids.contains(&NO_SERIES).then(|| index.issued_ids());
+        let first_unknown = ids.contains(&NO_SERIES).then(|| index.first_unknown());
         let computed = Arc::new(FileSeriesIds {
             ids,
             drop_count: index.drop_count(),
-            issued_ids,
+            first_unknown,
         });
-        *self.ids.lock() = Some(computed.clone());
+        self.ids.lock()[usize::from(index.is_outdated())] = Some(computed.clone());
         computed
     }
 
     /// The id at each position; `None` if the text is corrupt.
-    fn look_up_ids(&self, text: &str, index: &SeriesIndex) -> Option<Vec<SeriesId>> {
+    fn look_up_ids(&self, text: &str, index: &SeriesAt<'_>) -> Option<Vec<SeriesId>> {
         let mut reader = SeriesReader::new(text)?;
         let mut ids = Vec::with_capacity(self.list.count());
         let mut next_id = 0;

@@ -24,8 +24,9 @@ use super::{INTERVALS_KEY, SERIES_KEY};
 use crate::error::{Result, StorageError};
 use crate::files::ReadAt;
 use crate::metrics::record_footer_cache_miss;
+use crate::series::SeriesId;
+use crate::series::moment::SeriesAt;
 use crate::series::tag_index::SeriesSet;
-use crate::series::{SeriesId, SeriesIndex};
 
 /// From this many series on, a file's list of series is decoded only for readers that search it.
 pub const MANY_SERIES: u64 = 32_768;
@@ -149,7 +150,7 @@ impl Footer {
     /// Calls `visit` for each selected series of the file in row order. Without a selection, visits all series.
     pub fn visit_spans(
         &self,
-        index: &SeriesIndex,
+        index: &SeriesAt<'_>,
         selection: Option<&SeriesSet>,
         visit: &mut dyn FnMut(SeriesSpan, SeriesId),
     ) {
@@ -162,7 +163,7 @@ impl Footer {
     pub fn visit_spans_at(
         &self,
         positions: Range<usize>,
-        index: &SeriesIndex,
+        index: &SeriesAt<'_>,
         selection: Option<&SeriesSet>,
         visit: &mut dyn FnMut(SeriesSpan, SeriesId),
     ) {

@@ -24,8 +24,9 @@ use crate::files::ReadAt;
 use crate::rows::convert::expand_texts;
 use crate::rows::values::ColumnValues;
 use crate::rows::{Column, ColumnId, Rows, Versions};
+use crate::series::SeriesId;
+use crate::series::moment::SeriesAt;
 use crate::series::tag_index::SeriesSet;
-use crate::series::{SeriesId, SeriesIndex};
 
 /// The maximum number of rows for which memory is reserved before they are read.
 const MAX_RESERVED_ROWS: u64 = 1 << 20;
@@ -76,7 +77,7 @@ impl RowRange {
 pub fn select_rows(
     footer: &Footer,
     time: TimeSpan,
-    index: &SeriesIndex,
+    index: &SeriesAt<'_>,
     selection: Option<&SeriesSet>,
 ) -> Vec<RowRange> {
     let mut ranges = Vec::new();

@@ -217,7 +217,12 @@ fn check_native_reader(
         };
         let selection: SeriesSet = index.ids().filter(|_| rng.below_u64(3) > 0).collect();
         let selection = (round % 2 == 1).then_some(selection);
-        let ranges = select_rows(&footer, time, index, selection.as_ref());
+        let ranges = select_rows(
+            &footer,
+            time,
+            &index.at(&index.moment()),
+            selection.as_ref(),
+        );
         let actual = data_files
             .read(
                 entry,
@@ -398,7 +403,7 @@ proptest! {
         let projection: Vec<(u32, String)> = (0..6).map(|column| (column, format!("f{column}"))).collect();
         if let Ok(footer) = data.footer(&entry) {
             let time = TimeSpan::ALL;
-            let ranges = select_rows(&footer, time, &index, None);
+            let ranges = select_rows(&footer, time, &index.at(&index.moment()), None);
             for mode in [ReadMode::Uncached, ReadMode::ValuesOnly] {
                 let _ = data.read(&entry, &footer, &projection, &ranges, time, mode);
             }
@@ -460,7 +465,7 @@ fn failed_remote_read_is_not_corruption() {
         assert!(data.cache().evict(&entry.path).unwrap());
         let result = data.footer(&entry).and_then(|footer| {
             let time = TimeSpan::ALL;
-            let ranges = select_rows(&footer, time, &index, None);
+            let ranges = select_rows(&footer, time, &index.at(&index.moment()), None);
             // The library reads the last of these columns.
             let projection = [(3, "f3".to_string()), (4, "f4".to_string())];
             data.read(

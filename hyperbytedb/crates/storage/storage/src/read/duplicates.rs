@@ -19,8 +19,8 @@ use crate::parquet::read::ReadMode;
 use crate::read::overlap::Overlap;
 use crate::read::series_times::Source;
 use crate::read::view::ReadView;
+use crate::series::SeriesId;
 use crate::series::tag_index::{SeriesSet, collect_series};
-use crate::series::{SeriesId, SeriesIndex};
 use crate::table::overlaps::{DuplicateSearch, Duplicates, SourceId};
 
 /// The maximum number of rows that one reader checks for duplicates. The check of an overlap cannot be cancelled.
@@ -136,7 +136,7 @@ impl ReadView {
             time,
             sources,
             series: self.selection.clone(),
-            drop_count: self.table.with_series(SeriesIndex::drop_count),
+            drop_count: self.moment.drop_count,
             compares_points: effort == DuplicateCheck::Thorough,
         }
     }

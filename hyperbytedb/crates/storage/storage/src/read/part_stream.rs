@@ -124,7 +124,8 @@ impl PartStream<'_> {
         positions.start = step.end;
 
         let view = self.view;
-        let index = &view.table.read().series;
+        let inner = view.table.read();
+        let index = &inner.series.at(&view.moment);
         let Some(reader) = &mut self.reader else {
             let positions = step.start as usize..step.end as usize;
             (self.footer).visit_spans_at(positions, index, view.selection(), visit);

@@ -67,10 +67,9 @@ impl ReadView {
     ) -> Result<()> {
         self.check_indexed(self.time)?;
 
-        // A series that has entered the index since has no points in the view, and its tombstones do not know the id.
+        let find = |key: &[u8]| self.with_own_series(|series| series.find(key));
         let positions: HashMap<SeriesId, usize> = (wanted.iter().enumerate())
-            .filter_map(|(position, it)| Some((self.table.find_series(&it.key)?, position)))
-            .filter(|(id, _)| *id < self.first_unknown_series)
+            .filter_map(|(position, it)| Some((find(&it.key)?, position)))
             .collect();
 
         let mut points: Vec<SeriesPoints<'_>> = positions

@@ -67,7 +67,7 @@ impl ReadView {
             return false;
         }
 
-        let table_count = self.table.series_count() as u64;
+        let table_count = self.table_series_count();
         let has_many_in_range = |file: &FileHandle| {
             self.time.covers(file.time_span()) && file.series >= table_count / 4
         };
@@ -143,7 +143,9 @@ impl ReadView {
 
         if !self.is_worth_streaming(file) {
             let footer = self.data_files.footer(file)?;
-            footer.visit_spans(&self.table.read().series, self.selection(), &mut visit_span);
+            self.with_own_series(|series| {
+                footer.visit_spans(series, self.selection(), &mut visit_span)
+            });
             return Ok(());
         }
 

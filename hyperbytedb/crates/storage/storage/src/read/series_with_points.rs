@@ -18,6 +18,7 @@ use crate::read::view::ReadView;
 use crate::rows::Rows;
 use crate::series::SeriesId;
 use crate::series::budget::{IndexBudget, set_steps};
+use crate::series::moment::IndexMoment;
 use crate::series::tag_index::{SeriesSet, collect_series};
 use crate::table::Table;
 use crate::table::column_list::ColumnList;
@@ -68,6 +69,7 @@ impl ReadView {
         files.sort_by_key(|file| Reverse(file.max_time));
         let sources = PointSources {
             table: &self.table,
+            moment: &self.moment,
             runs: &self.runs,
             files: &files,
             tombstones: &self.tombstones,
@@ -81,6 +83,8 @@ impl ReadView {
 /// The sources of a measurement's points.
 pub(crate) struct PointSources<'a> {
     pub table: &'a Table,
+    /// The moment at which the table had these sources.
+    pub moment: &'a IndexMoment,
     pub runs: &'a [SortedRun],
     pub files: &'a [Arc<FileHandle>],
     pub tombstones: &'a Tombstones,
@@ -112,7 +116,7 @@ impl PointSources<'_> {
             return Ok(result);
         }
 
-        let series_count = self.table.series_count() as u64;
+        let series_count = self.moment.series_count;
         for run in self.runs {
             if result.len() == series.len() {
                 break;
@@ -236,7 +240,7 @@ impl PointSources<'_> {
                 .map(|resolved| resolved.definition.clone());
             (inner.columns.clone(), tombstones.collect())
         };
-        let find_id = |key: &[u8]| self.table.read().series.find(key);
+        let find_id = |key: &[u8]| self.table.read().series.at(self.moment).find(key);
         let is_candidate = |key: &[u8]| find_id(key).is_some_and(|id| candidates.contains(id));
         let mut merger = SeriesMerger::new(SeriesMergeSpec {
             data_files: self.data_files,
@@ -299,7 +303,7 @@ impl PointSources<'_> {
         let ranges = select_rows(
             &footer,
             self.time,
-            &self.table.read().series,
+            &self.table.read().series.at(self.moment),
             Some(&undecided),
         );
         let rows =
@@ -343,7 +347,7 @@ impl PointSources<'_> {
         let mut present = Vec::new();
         let mut undecided = Vec::new();
         let inner = self.table.read();
-        footer.visit_spans(&inner.series, selection, &mut |span, id| {
+        footer.visit_spans(&inner.series.at(self.moment), selection, &mut |span, id| {
             if !self
                 .time
                 .overlaps(TimeSpan::new(span.min_time, span.max_time))

@@ -108,12 +108,14 @@ impl ReadView {
                 }),
             }
         };
-        index.series.visit(
-            &index.series_text,
-            &self.table.read().series,
-            self.selection(),
-            &mut add_series,
-        );
+        self.with_own_series(|series| {
+            index.series.visit(
+                &index.series_text,
+                series,
+                self.selection(),
+                &mut add_series,
+            );
+        });
     }
 
     /// The rows that a part stands for. They need no merge.

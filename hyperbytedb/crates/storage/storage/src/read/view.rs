@@ -20,26 +20,26 @@ use crate::read::series_with_points::PointSources;
 use crate::rows::merge::{MergeOptions, merge};
 use crate::rows::retyped::MultiTypeFields;
 use crate::rows::{ColumnId, Rows, push_range};
-use crate::series::SeriesId;
+use crate::series::moment::IndexMoment;
 use crate::series::tag_index::SeriesSet;
 use crate::summary::SummaryStore;
-use crate::table::Table;
 use crate::table::column_list::ColumnList;
 use crate::table::tombstone::Tombstones;
+use crate::table::{Table, TableInner};
 
 /// The approximate number of rows that one merge of a window reads at once.
 const MERGE_ROWS: u64 = 500_000;
 
-/// A consistent view of one measurement, valid as long as it is held.
+/// One measurement as it was at one moment, whatever happens to it while the view is held.
 ///
-/// The view shares the table's index of series. A series that is dropped meanwhile, or loses all its points, can therefore
-/// be missing from the rest of a read.
+/// The table's index of series goes on changing. So ask the view which series exist or match a filter, and the table only
+/// for their keys.
 #[derive(Clone)]
 pub struct ReadView {
     pub table: Arc<Table>,
     /// All columns of the measurement, indexed by id.
     pub columns: ColumnList,
-    dropped_columns: BTreeSet<ColumnId>,
+    pub(super) dropped_columns: BTreeSet<ColumnId>,
     pub(crate) multi_type_fields: MultiTypeFields,
     /// The inclusive time range of the view. No point outside it may be returned.
     pub time: TimeSpan,
@@ -53,8 +53,8 @@ pub struct ReadView {
     pub(crate) tombstones: Tombstones,
     /// It only ever shrinks, so what is known about the selected series stays true.
     pub(super) selection: Option<Arc<SeriesSet>>,
-    /// The lowest id that no series had when the view was taken.
-    pub(super) first_unknown_series: SeriesId,
+    /// The moment of the table's index at which the view was taken.
+    pub(super) moment: Arc<IndexMoment>,
     pub(crate) keep_empty_rows: bool,
     pub(crate) data_files: Arc<DataFiles>,
     pub(crate) summaries: Arc<SummaryStore>,
@@ -67,7 +67,24 @@ impl ReadView {
         data_files: Arc<DataFiles>,
         summaries: Arc<SummaryStore>,
     ) -> Self {
-        let inner = table.read();
+        let mut view = Self::merging_all(&table, &table.read(), time, data_files, summaries);
+
+        let overlaps = source_overlaps(&view.files, &view.runs, time).into_iter();
+        view.overlaps = overlaps
+            .map(|time| Overlap { time, series: None })
+            .collect();
+        view.windows = view.find_windows();
+        view
+    }
+
+    /// A view whose whole time is one window, which takes no work to find. `inner` is the locked table.
+    pub(super) fn merging_all(
+        table: &Arc<Table>,
+        inner: &TableInner,
+        time: TimeSpan,
+        data_files: Arc<DataFiles>,
+        summaries: Arc<SummaryStore>,
+    ) -> Self {
         let files: Vec<Arc<FileHandle>> = inner
             .files
             .iter()
@@ -81,31 +98,23 @@ impl ReadView {
             .collect();
 
         let (columns, multi_type_fields) = inner.read_columns();
-        let mut view = Self {
+        Self {
             columns,
             multi_type_fields,
             dropped_columns: inner.dropped_columns.clone(),
             tombstones: inner.tombstones.clone(),
             selection: None,
-            first_unknown_series: inner.series.issued_ids() as SeriesId,
+            moment: Arc::new(inner.series.moment()),
             keep_empty_rows: false,
             time,
             files,
             runs,
-            overlaps: Vec::new(),
-            windows: Vec::new(),
+            overlaps: vec![Overlap { time, series: None }],
+            windows: vec![time],
             data_files,
             summaries,
             table: table.clone(),
-        };
-        drop(inner);
-
-        let overlaps = source_overlaps(&view.files, &view.runs, time).into_iter();
-        view.overlaps = overlaps
-            .map(|time| Overlap { time, series: None })
-            .collect();
-        view.windows = view.find_windows();
-        view
+        }
     }
 
     /// The column of a field in one type; `None` if there is none, or if the field was dropped or has another
@@ -263,7 +272,8 @@ impl ReadView {
         time: TimeSpan,
     ) -> Result<(Arc<Footer>, Vec<RowRange>)> {
         let footer = self.data_files.footer(file)?;
-        let rows = select_rows(&footer, time, &self.table.read().series, self.selection());
+        let rows =
+            self.with_own_series(|series| select_rows(&footer, time, series, self.selection()));
         Ok((footer, rows))
     }
 
@@ -297,6 +307,7 @@ impl ReadView {
     pub fn series_with_points(&self, series: &SeriesSet) -> Result<SeriesSet> {
         let sources = PointSources {
             table: &self.table,
+            moment: &self.moment,
             runs: &self.runs,
             files: &self.files,
             tombstones: &self.tombstones,
@@ -345,7 +356,7 @@ impl ReadView {
             overlaps: Vec::new(),
             tombstones: self.tombstones.clone(),
             selection: self.selection.clone(),
-            first_unknown_series: self.first_unknown_series,
+            moment: self.moment.clone(),
             keep_empty_rows: self.keep_empty_rows,
             data_files: self.data_files.clone(),
             summaries: self.summaries.clone(),
@@ -377,7 +388,7 @@ impl ReadView {
     pub fn series(&self) -> SeriesSet {
         match &self.selection {
             Some(selection) => SeriesSet::clone(selection),
-            None => self.table.read().series.live().clone(),
+            None => self.with_own_series(|series| series.all()),
         }
     }
 

@@ -30,9 +30,7 @@ impl ReadView {
             affected |= cause.series?;
         }
 
-        let mut series = self.series();
-        // The view's tombstones do not know later series, which may be dropped ones that have returned.
-        series.remove_range(self.first_unknown_series..);
+        let series = self.series();
         let direct = &series - &affected;
         if direct.is_empty() {
             return None;

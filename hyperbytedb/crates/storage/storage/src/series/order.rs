@@ -259,12 +259,16 @@ impl SeriesIndex {
     }
 
     /// Groups series by their values of some tags, and passes the values and the series of each group to `visit`. The
-    /// groups are sorted by these values; a missing tag has the empty value.
+    /// groups are sorted by these values; a missing tag has the empty value. The series may have been dropped.
     pub fn visit_groups(&self, series: &SeriesSet, keys: &[String], visit: &mut GroupVisitor<'_>) {
-        if keys.len() <= MAX_WALK_DEPTH {
+        if keys.len() > MAX_WALK_DEPTH {
+            self.split_by_many_keys(series, keys, visit);
+        } else if keys.is_empty() || self.drop_count() == 0 || series.is_subset(self.live()) {
             self.split_by_index(series, keys, &mut Vec::new(), visit);
         } else {
-            self.split_by_many_keys(series, keys, visit);
+            // The tag index lacks the dropped series.
+            let mut members: Vec<_> = series.iter().map(|id| (Cow::default(), id)).collect();
+            self.split_by_sorting(&mut members, keys, &mut Vec::new(), visit);
         }
     }
 

@@ -27,7 +27,7 @@ pub struct DuplicateSearch {
     pub sources: Vec<SourceId>,
     /// `None` is all series.
     pub series: Option<Arc<SeriesSet>>,
-    /// The number of series that the table has dropped. A series that returns after a drop has another id.
+    /// The number of series that the table had dropped when the view was taken. A series that returns after a drop has another id.
     pub drop_count: u64,
     /// False if only the first and the last time of each series in each source are compared.
     pub compares_points: bool,

@@ -2,7 +2,7 @@
 
 use storage::{FileList, TimeSpan};
 
-use crate::common::{batch, delete, float, host_predicate, open, write};
+use crate::common::{batch, delete, float, host_predicate, open, table, write};
 
 const DAY: i64 = 86_400_000_000_000;
 
@@ -62,4 +62,33 @@ fn listing_is_exact_up_to_the_first_unflushed_point_overlap_or_delete() {
     assert_eq!(listed.exact_until, None);
     assert_eq!(listed.files.iter().map(|file| file.rows).sum::<u64>(), 9);
     assert!(engine.list_files("no", None, "m", all_time).is_err());
+}
+
+#[test]
+fn listing_fails_if_one_of_its_files_is_known_to_be_corrupt() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |config| config.compaction.enabled = false);
+    let fields = [("v", float(1.0))];
+    write(
+        &engine,
+        batch("m", &[("a", 1, &fields[..]), ("a", DAY, &fields[..])]),
+    );
+    engine.flush().unwrap();
+
+    let list = |time| engine.list_files("db", None, "m", time);
+    let damaged = list(TimeSpan::new(0, 1)).unwrap().files.remove(0);
+    let zeros = vec![0; damaged.bytes as usize];
+    std::fs::write(directory.path().join("data").join(&damaged.path), zeros).unwrap();
+    let view = engine
+        .read_view(&table("m"), TimeSpan::ALL)
+        .unwrap()
+        .unwrap();
+    assert!(view.rows(&[0]).any(|rows| rows.is_err()));
+
+    let message = list(TimeSpan::ALL).unwrap_err().to_string();
+    assert!(
+        message.contains(&damaged.path) && message.contains("repair"),
+        "{message}"
+    );
+    assert_eq!(list(TimeSpan::new(DAY, DAY)).unwrap().files.len(), 1);
 }

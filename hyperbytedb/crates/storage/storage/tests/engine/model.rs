@@ -6,9 +6,10 @@
 //! - clocks that advance and jump;
 //! - restarts, and crashes before any effect (a disk operation, such as a file sync or a RocksDB write).
 //!
-//! `TEST_SEED` sets the first seed, and `MODEL_STEPS` the steps per history.
+//! `TEST_SEED` sets the first seed, `MODEL_SEEDS` the number of histories, and `MODEL_STEPS` the steps per history.
 
 mod corrections;
+mod held_reads;
 mod injected_bugs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +33,7 @@ use storage::{
 use test_support::random::{SeededRng, seed_or};
 use test_support::setting::{self, env_number};
 
+use self::held_reads::HeldRead;
 use crate::change_helpers::{ApplyChanges, DeleteRequest};
 use crate::common::{
     ManualMonotonicClock, ManualWallClock, Value, batch, block_on, manual_clock, series_label,
@@ -101,9 +103,9 @@ enum HistoryStep {
     Restart,
     /// Allows the given number of disk operations, fails all later ones, and then restarts the node.
     CrashAfter(i64),
-    /// Takes a view and keeps it.
+    /// Begins a read, which is checked after every step from then on.
     HoldView,
-    /// Reads the held views and drops them.
+    /// Ends the held reads.
     RereadViews,
 }
 
@@ -349,8 +351,7 @@ struct ModelRun<'a> {
     jump_count: u32,
     engine: Option<Arc<Engine>>,
     model: Arc<Mutex<Model>>,
-    /// Held views, each with the points that were visible when it was opened; later deletes may hide some.
-    views: Vec<(ReadView, PointMap, BTreeSet<u32>)>,
+    reads: Vec<HeldRead>,
 }
 
 /// The error that stopped a change.
@@ -491,7 +492,7 @@ impl<'a> ModelRun<'a> {
                 expired: PointMap::new(),
                 duration_ns: 10 * DAY,
             })),
-            views: Vec::new(),
+            reads: Vec::new(),
         }
     }
 
@@ -552,8 +553,11 @@ impl<'a> ModelRun<'a> {
         Ok(visible)
     }
 
-    /// Checks that the visible points are correct, and that the index has exactly their series.
+    /// Checks that the visible points are correct, that the index has exactly their series, and that the held reads see what
+    /// they saw at first.
     fn check(&self) -> Result<(), String> {
+        self.reads.iter().try_for_each(HeldRead::check)?;
+
         let visible = self.visible_points()?;
         self.model.lock().check(&visible, self.now())?;
         for measurement in 0..MEASUREMENTS.len() {
@@ -624,16 +628,14 @@ impl<'a> ModelRun<'a> {
             HistoryStep::CrashAfter(effects) => self.crash_after(effects, rng)?,
             HistoryStep::HoldView => {
                 let (policy, measurement) = (rng.below(2) as usize, rng.below(2) as usize);
-                let view = self
-                    .engine()
-                    .read_view(&table_name(policy, measurement), TimeSpan::ALL);
-                if let Some(view) = view.map_err(to_message)? {
-                    let visible = read_points(&view, policy, measurement)?;
-                    let ids = view.table.with_series(|index| index.ids().collect());
-                    self.views.push((view, visible, ids));
+                let held = HeldRead::begin(self.engine(), policy, measurement)?;
+                self.reads.extend(held);
+            }
+            HistoryStep::RereadViews => {
+                for read in std::mem::take(&mut self.reads) {
+                    read.check()?;
                 }
             }
-            HistoryStep::RereadViews => self.reread_views()?,
         }
         // The interruption may not have happened.
         *self.faults.interruption.lock() = None;
@@ -674,7 +676,7 @@ impl<'a> ModelRun<'a> {
     }
 
     fn restart(&mut self) -> Result<(), String> {
-        self.views.clear();
+        self.reads.clear();
         self.engine = None;
         self.start()
     }
@@ -731,32 +733,6 @@ impl<'a> ModelRun<'a> {
         }
         Ok(())
     }
-
-    fn reread_views(&mut self) -> Result<(), String> {
-        for (view, before, known_ids) in std::mem::take(&mut self.views) {
-            let visible = read_points(&view, 0, 0)?;
-            let values = |points: &PointMap| -> BTreeSet<(String, i64, usize, Value)> {
-                let points = points.iter();
-                points
-                    .map(|(key, value)| (key.2.clone(), key.3, key.4, value.clone()))
-                    .collect()
-            };
-            // Series that were deleted or have expired since are no longer in the index, or have returned with another id.
-            let live: BTreeSet<String> = view.table.with_series(|index| {
-                let ids = index.ids().filter(|id| known_ids.contains(id));
-                ids.map(|id| series_label(&index.tags(id))).collect()
-            });
-            let mut expected = values(&before);
-            expected.retain(|point| live.contains(&point.0));
-            let mut visible = values(&visible);
-            visible.retain(|point| live.contains(&point.0));
-            if visible != expected {
-                let differences: Vec<_> = expected.symmetric_difference(&visible).take(3).collect();
-                return Err(format!("a view has changed: {differences:?}"));
-            }
-        }
-        Ok(())
-    }
 }
 
 /// Runs the history of a seed, and returns a description of the first error.
@@ -788,7 +764,7 @@ fn run_history_with(
 #[test]
 fn random_histories_match_model() {
     let (first, steps) = (seed_or(1), env_number("MODEL_STEPS", 120));
-    for seed in first..first + setting::size(6, 12) {
+    for seed in first..first + env_number("MODEL_SEEDS", setting::size(6, 12)) {
         if let Err(error) = run_history(seed, steps, None) {
             panic!("{error}");
         }
@@ -798,7 +774,7 @@ fn random_histories_match_model() {
 #[test]
 fn random_histories_with_postponed_flushes_match_model() {
     let first = seed_or(1);
-    for seed in first..first + setting::size(6, 12) {
+    for seed in first..first + env_number("MODEL_SEEDS", setting::size(6, 12)) {
         run_history_with(
             Flushes::Postponed,
             seed,

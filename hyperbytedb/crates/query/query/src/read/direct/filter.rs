@@ -9,7 +9,7 @@ use arrow_array::types::Int32Type;
 use arrow_array::{Array, ArrayRef, NullArray, StringArray};
 use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
 use arrow_schema::DataType;
-use storage::{ColumnId, FilePart, ReadView, Rows, SeriesFilter, SeriesSet, SeriesSource};
+use storage::{ColumnId, FilePart, ReadView, Rows, SeriesFilter, SeriesSet};
 
 use super::page_filter::PageFilter;
 use crate::context::QueryContext;
@@ -304,7 +304,7 @@ impl TestedRows<'_> {
     fn series_mask(&self, filter: &SeriesFilter) -> Result<BooleanBuffer, QueryError> {
         let series: SeriesSet = self.rows.by_series().map(|(series, _)| series).collect();
         let budget = self.context.index_budget();
-        let matched = self.view.table.retain(series, filter, &budget);
+        let matched = self.view.retain_matching(&series, filter, &budget);
         self.context.check_search(&budget)?;
         let mut mask = BooleanBufferBuilder::new(self.rows.len());
         for (series, range) in self.rows.by_series() {

@@ -50,12 +50,11 @@ pub fn visit_groups(
             None => slice.iter().copied().collect(),
         };
 
-        view.table.with_series(|index| {
-            let live = &series & index.live();
-            if !live.is_empty() {
-                index.visit_groups(&live, &scan.dimensions, &mut |values, _| visit(values));
-            }
-        });
+        if !series.is_empty() {
+            view.table.with_series(|index| {
+                index.visit_groups(&series, &scan.dimensions, &mut |values, _| visit(values));
+            });
+        }
     }
     Ok(())
 }

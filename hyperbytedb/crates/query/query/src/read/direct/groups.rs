@@ -56,8 +56,6 @@ impl SeriesGroups {
         dimensions: &[String],
         context: &QueryContext,
     ) -> Result<Self, QueryError> {
-        // A series may have been dropped since the scan was opened.
-        let selected = &(selected & series.live());
         let id_count = series.issued_ids();
         let is_sparse = selected.len() < id_count as u64 / 32;
 

@@ -74,7 +74,7 @@ impl NarrowedView {
         };
         let series_count = match view.selection() {
             Some(selection) => selection.len(),
-            None => view.table.series_count() as u64,
+            None => view.table_series_count(),
         };
         if !scan.dimensions.is_empty() || series_count < MIN_SERIES.max(2 * limit) {
             return Ok(None);

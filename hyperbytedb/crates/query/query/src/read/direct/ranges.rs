@@ -5,15 +5,14 @@
 //! with very many results is split even if it would fit.
 
 mod many_results;
-mod shared_view;
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use arrow_array::RecordBatch;
 use storage::{ReadView, SeriesId, SeriesSet, TimeSpan};
 
 use self::many_results::{count_ranges, estimate_results, is_worth_splitting};
-use self::shared_view::SharedView;
 use super::aggregates::aggregate;
 use super::rows::{ROW_BYTES, read_sorted_rows, share_bytes};
 use super::units::ScanUnits;
@@ -21,7 +20,6 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::memory_budget::available_bytes;
 use crate::read::cost::RANGE_ROWS;
-use crate::read::open::ViewSource;
 use crate::scan::{AggregateCall, BatchStream, Scan, ScanOutput, ScanWindow};
 
 /// The maximum number of rows in a range if the scan has a field filter. The filter usually removes most of them.
@@ -41,9 +39,10 @@ struct ScanRange {
 
 /// Reads a scan range by range.
 struct RangeReader {
-    views: ViewSource,
-    /// Without it, each range reads the table as it is then, so that a long export does not keep old files and runs alive.
-    shared_view: Option<SharedView>,
+    /// The view of the whole scan. All ranges are read from it, so that they see one state of the table.
+    view: Arc<ReadView>,
+    /// Set if the view's selection covers the scan's whole filter.
+    fully_filtered: bool,
     scan: Scan,
     /// The maximum number of threads.
     threads: usize,
@@ -52,8 +51,6 @@ struct RangeReader {
     members: Vec<SeriesId>,
     /// Where each group begins in `members`, and where the last one ends.
     offsets: Vec<usize>,
-    /// The tag values of the last group that an aggregate has read. Empty before the first.
-    last_read_group: Vec<String>,
     /// The remaining ranges in reverse order.
     pending: Vec<ScanRange>,
     /// The batches of the current range.
@@ -67,7 +64,6 @@ struct RangeReader {
 /// # Errors
 /// When a file is corrupt, or a limit of the query is reached.
 pub fn read(
-    views: &ViewSource,
     scan: &Scan,
     units: &ScanUnits,
     threads: usize,
@@ -80,7 +76,7 @@ pub fn read(
         }
         ScanOutput::Aggregates { .. } => (None, false),
     };
-    let new_reader = || RangeReader::new(views, scan, units, Vec::new(), threads, context);
+    let new_reader = || RangeReader::new(scan, units, threads, context);
     if is_large || parts_for_memory(scan, units, 1, context)? > 1 {
         let (mut reader, whole) = new_reader();
         reader.pending.push(whole);
@@ -168,7 +164,7 @@ fn parts_for_memory(
 
 /// Assumes that all series have equally many rows.
 fn estimate_selected_rows(view: &ReadView) -> u64 {
-    let total = (view.table.series_count() as u64).max(1);
+    let total = view.table_series_count().max(1);
     let selected = view.selection().map_or(total, SeriesSet::len);
     view.estimated_rows().saturating_mul(selected) / total
 }
@@ -196,12 +192,10 @@ impl Iterator for RangeReader {
 }
 
 impl RangeReader {
-    /// Returns a reader without ranges, and the range of all groups after `last_read_group`.
+    /// Returns a reader without ranges, and the range of all groups.
     fn new(
-        views: &ViewSource,
         scan: &Scan,
         all_units: &ScanUnits,
-        last_read_group: Vec<String>,
         threads: usize,
         context: &QueryContext,
     ) -> (Self, ScanRange) {
@@ -211,13 +205,9 @@ impl RangeReader {
             offsets.push(0);
         } else {
             all_units.view.table.with_series(|index| {
-                let series = &all_units.series & index.live();
-                index.visit_groups(&series, &scan.dimensions, &mut |values, ids| {
-                    let values = values.iter().map(|value| &**value);
-                    if values.gt(last_read_group.iter().map(String::as_str)) {
-                        members.extend(ids);
-                        offsets.push(members.len());
-                    }
+                index.visit_groups(&all_units.series, &scan.dimensions, &mut |_, ids| {
+                    members.extend(ids);
+                    offsets.push(members.len());
                 });
             });
         }
@@ -233,23 +223,14 @@ impl RangeReader {
             },
         };
 
-        let shared_view = match scan.output {
-            ScanOutput::Rows { .. } => None,
-            ScanOutput::Aggregates { .. } => Some(SharedView {
-                view: all_units.view.clone(),
-                fully_filtered: !all_units.has_filter(),
-            }),
-        };
-
         let reader = Self {
-            views: views.clone(),
-            shared_view,
+            view: all_units.view.clone(),
+            fully_filtered: !all_units.has_filter(),
             scan: scan.clone(),
             threads,
             context: context.clone(),
             members,
             offsets,
-            last_read_group,
             pending: Vec::new(),
             batches: None,
             limited_group: None,
@@ -264,22 +245,12 @@ impl RangeReader {
             return Ok(());
         };
 
-        let mut last_group = Vec::new();
-        if let Some(shared) = &self.shared_view {
-            let Some(values) = shared.last_group(self.members(range), &self.scan.dimensions) else {
-                return self.continue_in_new_view();
-            };
-            last_group = values;
-        }
-
         let scan = Scan {
             time: range.time,
             ..self.scan.clone()
         };
         let context = &self.context;
-        let Some(units) = self.open_units(&scan, range)? else {
-            return Ok(());
-        };
+        let units = self.open_units(&scan, range)?;
         // Pages of a file are selected as a whole, so a time slice may have far fewer rows than its units.
         let estimated_rows = units.rows.min(units.view.estimated_rows());
         let count = parts_for_memory(&scan, &units, range.groups.len(), context)?
@@ -288,37 +259,10 @@ impl RangeReader {
             return Ok(());
         }
         match read_at_once(&scan, limit, &units, &self.context) {
-            Ok(batches) => {
-                self.batches = Some(batches);
-                self.last_read_group = last_group;
-            }
+            Ok(batches) => self.batches = Some(batches),
             Err(error @ QueryError::MemoryLimit { .. }) => self.shrink(range, &units, error)?,
             Err(error) => return Err(error),
         }
-        Ok(())
-    }
-
-    /// Schedules the groups that have not been read yet, with the series and the points that the table has now.
-    fn continue_in_new_view(&mut self) -> Result<(), QueryError> {
-        self.pending.clear();
-        let Some(units) =
-            ScanUnits::open(&self.views, &self.scan, None, self.threads, &self.context)?
-        else {
-            return Ok(());
-        };
-
-        let (mut reader, rest) = Self::new(
-            &self.views,
-            &self.scan,
-            &units,
-            std::mem::take(&mut self.last_read_group),
-            self.threads,
-            &self.context,
-        );
-        if !rest.groups.is_empty() && !reader.split_by_results(&rest, &units) {
-            reader.pending.push(rest);
-        }
-        *self = reader;
         Ok(())
     }
 
@@ -327,25 +271,18 @@ impl RangeReader {
         &self.members[self.offsets[range.groups.start]..self.offsets[range.groups.end]]
     }
 
-    /// Lists the units of a range; `None` if the measurement no longer exists.
-    fn open_units(&self, scan: &Scan, range: &ScanRange) -> Result<Option<ScanUnits>, QueryError> {
-        let members = (!scan.dimensions.is_empty()).then(|| self.members(range).to_vec());
-        let Some(shared) = &self.shared_view else {
-            return ScanUnits::open(&self.views, scan, members, self.threads, &self.context);
+    /// Lists the units of a range.
+    fn open_units(&self, scan: &Scan, range: &ScanRange) -> Result<ScanUnits, QueryError> {
+        let mut view = if range.time.covers(self.view.time) {
+            ReadView::clone(&self.view)
+        } else {
+            self.view.within(range.time)
         };
-
-        let mut view = ReadView::clone(&shared.view);
-        if let Some(members) = members {
-            view.select(members.into_iter().collect());
+        if !scan.dimensions.is_empty() {
+            view.select(self.members(range).iter().copied().collect());
         }
-        ScanUnits::with_summaries(
-            view,
-            scan,
-            shared.fully_filtered,
-            self.threads,
-            &self.context,
-        )
-        .map(Some)
+
+        ScanUnits::with_summaries(view, scan, self.fully_filtered, self.threads, &self.context)
     }
 
     /// Returns the row limit for each group of a range. The outer `None` means that the range's only group has already

@@ -34,7 +34,7 @@ impl DirectReader {
             let units =
                 ScanUnits::with_summaries(view, scan, fully_filtered, self.max_threads, context)?;
             context.scan_budget.check(units.cost(&scan.output))?;
-            ranges::read(&self.views, scan, &units, self.max_threads, context)
+            ranges::read(scan, &units, self.max_threads, context)
         };
         let all = view.series_in_range();
         let samples = sample(&view, &all, scan, &|_| true);

@@ -37,7 +37,6 @@ const VALUE_BYTES: u64 = 48;
 
 /// The slices of some scans that differ only in their output.
 pub struct GroupSlices {
-    /// It reads a snapshot, since a scan may open its view again.
     reader: DirectReader,
     view: ReadView,
     /// The series of the view that may have rows.
@@ -84,12 +83,7 @@ impl DirectReader {
         let Some(scan) = scans.first() else {
             return Ok(None);
         };
-        let reader = self.at(Some(self.snapshot(
-            vec![scan.table.clone()],
-            scan.time,
-            context,
-        )?));
-        let Some((mut view, fully_filtered)) = open_view(&reader.views, scan, context)? else {
+        let Some((mut view, fully_filtered)) = open_view(&self.views, scan, context)? else {
             return Ok(None);
         };
         if let Some(stats) = context.scan_budget.stats() {
@@ -107,7 +101,7 @@ impl DirectReader {
         }
 
         let mut slices = GroupSlices {
-            reader,
+            reader: self.at(None),
             view,
             series,
             fully_filtered,
@@ -261,7 +255,7 @@ impl GroupSlice<'_> {
             context,
         )?;
         context.scan_budget.check(units.cost(&scan.output))?;
-        ranges::read(&reader.views, scan, &units, reader.max_threads, context)
+        ranges::read(scan, &units, reader.max_threads, context)
     }
 
     /// Reads the points from `start` on of those series of the slice whose key `is_wanted` accepts.

@@ -161,7 +161,7 @@ fn select_segments(
         let series = range
             .series
             .as_ref()
-            .map(|filter| context.select_series(&view.table, filter));
+            .map(|filter| context.select_series(view, filter));
         selected.push((range.time, series.transpose()?));
     }
     Ok(disjoint_segments(&selected))
@@ -207,7 +207,7 @@ fn count_files_and_series(view: &ReadView, segments: &[Segment]) -> (u64, u64) {
     let series = segments.iter().try_fold(SeriesSet::new(), |all, segment| {
         Some(all | segment.series.as_ref()?)
     });
-    let series = series.map_or_else(|| view.table.series_count() as u64, |series| series.len());
+    let series = series.map_or_else(|| view.table_series_count(), |series| series.len());
     (files.count() as u64, series)
 }
 

@@ -8,8 +8,8 @@ use arrow_array::Array;
 use parking_lot::Mutex;
 use storage::long_work;
 use storage::{
-    ColumnId, DuplicateCheck, FilePart, MergePart, ReadView, Rows, RunPart, SeriesId, SeriesSet,
-    SummaryPart, TimeSpan,
+    ColumnId, DuplicateCheck, FilePart, MergePart, ReadView, Rows, RunPart, SeriesSet, SummaryPart,
+    TimeSpan,
 };
 
 use super::column_groups::plan_groups;
@@ -71,8 +71,7 @@ pub struct ScanUnits {
 }
 
 impl ScanUnits {
-    /// Lists the units of a scan for at most `max_threads` threads. If `series` is given, only those series are read;
-    /// the list need not be sorted. Returns `None` if the measurement does not exist.
+    /// Lists the units of a scan for at most `max_threads` threads. Returns `None` if the measurement does not exist.
     ///
     /// # Errors
     /// When the database or the policy does not exist, a file is missing or corrupt, or listing the units takes too
@@ -80,16 +79,12 @@ impl ScanUnits {
     pub fn open(
         views: &ViewSource,
         scan: &Scan,
-        series: Option<Vec<SeriesId>>,
         max_threads: usize,
         context: &QueryContext,
     ) -> Result<Option<Self>, QueryError> {
-        let Some((mut view, fully_filtered)) = open_view(views, scan, context)? else {
+        let Some((view, fully_filtered)) = open_view(views, scan, context)? else {
             return Ok(None);
         };
-        if let Some(series) = series {
-            view.select(series.into_iter().collect());
-        }
         Self::with_summaries(view, scan, fully_filtered, max_threads, context).map(Some)
     }
 

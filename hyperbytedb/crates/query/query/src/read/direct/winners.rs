@@ -128,10 +128,11 @@ impl Contest {
     }
 }
 
-/// Divides the series by the tag keys that they have, and leaves out the small sets.
+/// Divides the series by the tag keys that they have, and leaves out the small sets. It also leaves out the dropped
+/// series, which the tag index lacks.
 fn common_key_sets(index: &SeriesIndex, series: &SeriesSet) -> Vec<SeriesSet> {
     let min_count = series.len().div_ceil(MAX_KEY_SETS).max(1);
-    let mut sets = vec![series.clone()];
+    let mut sets = vec![series & index.live()];
     for (_, values) in index.tag_index().keys() {
         let split = |set: SeriesSet| [&set & values.series(), set - values.series()];
         let parts = sets.into_iter().flat_map(split);

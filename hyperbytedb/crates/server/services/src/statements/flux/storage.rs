@@ -3,6 +3,7 @@
 //! Each call finds its bucket and checks the current rights under one lock. The reader knows only the names of the
 //! database and the policy, so whatever it returns is passed on only if those names still mean the same bucket.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use auth::{Identity, may_write};
@@ -34,6 +35,8 @@ pub struct NodeStorage<'a> {
     may_write: bool,
     task: Option<&'a TaskRun>,
     pub(super) secrets: RevealedSecrets,
+    /// By bucket, the measurements that the script has read since it last wrote there.
+    snapshots: Mutex<BTreeMap<ResourceId, Snapshot>>,
 }
 
 /// A bucket, and the names that it had when the rights were checked.
@@ -68,6 +71,7 @@ impl<'a> NodeStorage<'a> {
             may_write,
             task: None,
             secrets: RevealedSecrets::default(),
+            snapshots: Mutex::default(),
         }
     }
 
@@ -129,11 +133,13 @@ impl<'a> NodeStorage<'a> {
         let snapshot = read.snapshot.as_ref().and_then(|any| any.downcast_ref());
         // The name may have come to mean another bucket, whose rights say nothing about the snapshot.
         let snapshot = snapshot.filter(|(id, _): &&(ResourceId, Snapshot)| *id == bucket.id);
+        let snapshot = match snapshot {
+            Some((_, of_source)) => of_source.clone(),
+            None => self.snapshots.lock().entry(bucket.id).or_default().clone(),
+        };
+
         BucketReader {
-            reader: self
-                .service
-                .reader
-                .at(snapshot.map(|(_, views)| views.clone())),
+            reader: self.service.reader.at(Some(snapshot)),
             schema: self.service.schema.as_ref(),
             context: self.context,
             database: bucket.database.name.clone(),
@@ -292,6 +298,10 @@ impl Storage for NodeStorage<'_> {
                 return Ok(());
             }
         }
+
+        // A later call of `from` sees what the script has written.
+        self.snapshots.lock().remove(&bucket.id);
+
         let batch = to_batch(points).map_err(to_flux)?;
         let destination = WriteDestination::pinned(bucket.database, Some(bucket.policy));
         let identity = self.identity.clone();

@@ -195,7 +195,8 @@ fn point_map(rows: &Rows) -> PointMap {
 fn read_all(data_files: &DataFiles, file: &FileEntry, index: &SeriesIndex) -> Rows {
     let footer = data_files.footer(file).unwrap();
     let all_time = TimeSpan::ALL;
-    let ranges = crate::parquet::read::select_rows(&footer, all_time, index, None);
+    let ranges =
+        crate::parquet::read::select_rows(&footer, all_time, &index.at(&index.moment()), None);
     let projection: Vec<(ColumnId, String)> = (0..)
         .zip(columns())
         .filter(|(_, column)| file.columns.contains(column))

@@ -112,36 +112,39 @@ fn later_ranges_of_an_aggregate_do_not_see_what_has_changed_since_the_first() {
 }
 
 #[test]
-fn range_whose_series_a_delete_has_emptied_sees_the_whole_delete_and_the_series_written_again() {
-    let rng = &mut SeededRng::new(1);
-    let mut table = table_with_points(4, 1, rng);
-    let first_minute = TimeSpan::new(FIRST_TIME, FIRST_TIME + MINUTE);
-    table.delete(Some(2), TimeSpan::new(i64::MIN, first_minute.first - 1));
-    table.delete(Some(2), TimeSpan::new(first_minute.last + 1, i64::MAX));
-    table.compact();
-    assert!(is_read_in_ranges(&table, &sums_by("host")));
-
-    let start = |table: &LiveTable, filter| {
-        let question = Question {
+fn later_ranges_keep_the_series_that_a_delete_empties_and_a_write_creates_again() {
+    for (dimension, filter) in [
+        ("host", Filter::None),
+        ("host", Filter::LargeV),
+        ("site", Filter::OtherSites(7)),
+    ] {
+        let rng = &mut SeededRng::new(1);
+        let mut table = table_with_points(4, 1, rng);
+        table.compact();
+        let scan = Question {
             filter,
-            ..sums_by("host")
-        };
-        let batches = table.reader.scan(&question.scan(table), &table.context());
-        batches.unwrap().map(|batch| batch.unwrap().num_rows())
-    };
-    let count_rows = |table: &LiveTable, host| start(table, Filter::Host(host)).sum::<usize>();
-    let first_range_rows = count_rows(&table, 0) + count_rows(&table, 1);
+            ..sums_by(dimension)
+        }
+        .scan(&table);
 
-    let mut batch_rows = start(&table, Filter::None);
-    let first_batch_rows = batch_rows.next().unwrap();
-    table.delete(None, first_minute);
-    table.engine.await_deletes();
-    table.write((0..10).map(|second| (2, FIRST_TIME + second * SECOND)), rng);
+        let start = || table.reader.scan(&scan, &table.context()).unwrap();
+        let expected: Vec<RecordBatch> = start().map(Result::unwrap).collect();
+        let mut batches = start();
+        let first = batches.next();
 
-    assert_eq!(
-        first_batch_rows + batch_rows.sum::<usize>(),
-        first_range_rows + count_rows(&table, 2) + count_rows(&table, 3)
-    );
+        table.delete(Some(2), TimeSpan::ALL);
+        table.delete(Some(3), TimeSpan::ALL);
+        table.engine.await_deletes();
+        table.write((0..10).map(|second| (2, FIRST_TIME + second * SECOND)), rng);
+        table.compact();
+
+        let actual: Vec<RecordBatch> = first
+            .into_iter()
+            .chain(batches)
+            .map(Result::unwrap)
+            .collect();
+        assert!(actual == expected, "{dimension}, {filter:?}");
+    }
 }
 
 #[test]

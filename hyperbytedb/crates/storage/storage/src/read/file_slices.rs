@@ -4,12 +4,26 @@
 //! not wait for all the files of a long range. An export reads all its files for each batch of series, so it would
 //! download them again and again unless they fit into the cache.
 
+use std::sync::Arc;
+
 use points::TimeSpan;
 use points::calendar::DAY_NS;
+
+use crate::files::FileHandle;
 
 /// The limits for the files that begin in one slice. Those of a single day may exceed them.
 const SLICE_MAX_FILES: usize = 8;
 const SLICE_MAX_BYTES: u64 = 4 << 20;
+
+/// As [`split_into_slices`], for those of a table's files that overlap `range`.
+pub(crate) fn slices_of(files: &[Arc<FileHandle>], range: TimeSpan) -> Vec<TimeSpan> {
+    let starts_and_sizes = files
+        .iter()
+        .filter(|file| file.time_span().overlaps(range))
+        .map(|file| (file.min_time, file.bytes))
+        .collect();
+    split_into_slices(range, starts_and_sizes)
+}
 
 /// Cuts `range` at the starts of days. `files` holds the first time and the size of each file that overlaps it.
 #[must_use]

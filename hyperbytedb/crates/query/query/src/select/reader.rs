@@ -1,0 +1,82 @@
+//! The reader of one `SELECT`.
+//!
+//! A statement may scan a table many times: for each function, for a subquery, or to find the groups of its `SLIMIT`. All
+//! these scans read one snapshot, which is taken right after the plan has looked up the table's fields and tags.
+
+use std::ops::Deref;
+use std::sync::Arc;
+use std::time::Instant;
+
+use influxql::ast::SelectStatement;
+use influxql::ensure_stack;
+use storage::StorageError;
+
+use crate::context::QueryContext;
+use crate::error::QueryError;
+use crate::plan::{PlanSource, SelectPlan, plan};
+use crate::scan::{KeptTables, ScanReader, TableName};
+use crate::schema::SchemaView;
+
+/// How often a statement is planned if the fields of its tables are altered meanwhile.
+const MAX_ATTEMPTS: usize = 3;
+
+/// Reads the tables of a plan as they were when it was created.
+#[derive(Clone)]
+pub struct StatementReader<'a> {
+    reader: &'a dyn ScanReader,
+    with_snapshot: Option<Arc<dyn ScanReader>>,
+}
+
+/// Plans a statement, and takes the snapshots of its tables.
+///
+/// # Errors
+/// When the statement is invalid, a table cannot be read, or its fields are altered during every attempt.
+pub fn plan_with_snapshot<'a>(
+    statement: &SelectStatement,
+    schema: &dyn SchemaView,
+    reader: &'a dyn ScanReader,
+    context: &QueryContext,
+) -> Result<(SelectPlan, StatementReader<'a>), QueryError> {
+    let mut attempts = 0;
+    loop {
+        attempts += 1;
+        let planned_at = Instant::now();
+        let select = plan(statement, schema, context)?;
+        let mut tables = Vec::new();
+        add_tables(&select, &mut tables);
+
+        let with_snapshot = match reader.with_snapshot(&tables, planned_at, context)? {
+            KeptTables::Reader(reader) => Some(reader),
+            KeptTables::Unsupported => None,
+            KeptTables::Altered(_) if attempts < MAX_ATTEMPTS => continue,
+            KeptTables::Altered(name) => return Err(StorageError::ChangedDuringRead(name).into()),
+        };
+        return Ok((
+            select,
+            StatementReader {
+                reader,
+                with_snapshot,
+            },
+        ));
+    }
+}
+
+impl<'a> Deref for StatementReader<'a> {
+    type Target = dyn ScanReader + 'a;
+
+    fn deref(&self) -> &Self::Target {
+        match &self.with_snapshot {
+            Some(reader) => reader.as_ref(),
+            None => self.reader,
+        }
+    }
+}
+
+fn add_tables<'p>(select: &'p SelectPlan, tables: &mut Vec<&'p TableName>) {
+    for source in &select.sources {
+        match source {
+            PlanSource::Table(table) => tables.push(&table.name),
+            PlanSource::Subquery(inner) => ensure_stack(|| add_tables(inner, tables)),
+        }
+    }
+}
