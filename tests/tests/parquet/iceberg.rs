@@ -2,7 +2,7 @@
 
 mod changes;
 mod expiry;
-mod fixture;
+pub mod fixture;
 mod guards;
 mod interruptions;
 mod model;

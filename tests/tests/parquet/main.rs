@@ -1,5 +1,6 @@
 //! The data files are plain Parquet that other programs can read on their own.
 
+mod clock_jumps;
 mod copy;
 mod copy_expiry;
 mod copy_model;

@@ -171,14 +171,20 @@ impl Source for NodeSource {
         }
         let warned_times = self.engine.warned_times(&name).into_iter();
         let days = |time: TimeSpan| (time.first.div_euclid(DAY_NS), time.last.div_euclid(DAY_NS));
+
+        // The clock may jump, or be corrected, between any two readings.
+        let was_clock_trusted = self.engine.is_clock_trusted();
+        let now_ns = self.engine.now_ns();
+        let is_clock_trusted = was_clock_trusted && self.engine.is_clock_trusted();
+
         Ok(TableListing {
             warned_days: warned_times.map(days).collect(),
             origin: self.engine.origin(),
             history: Some(self.engine.history(mark).map_err(node_error)?),
             measurement,
             databases,
-            now_ns: self.engine.now_ns(),
-            is_clock_trusted: !self.engine.is_clock_suspect(),
+            now_ns,
+            is_clock_trusted,
         })
     }
 

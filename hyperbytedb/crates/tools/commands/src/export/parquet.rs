@@ -209,8 +209,11 @@ impl<'a> ExportRun<'a> {
             let lifetime = lifetime.and_then(|policies| policies.get(&file.policy));
             let drop_cutoff = lifetime
                 .and_then(|lifetime| listing.expired_before_drop(&file.policy, *lifetime, now_ns));
-            if let Some(before_ns) = listing.expired_before(&file.policy).max(drop_cutoff) {
+            if let Some(before_ns) = drop_cutoff {
                 state.record_expiry(file, before_ns);
+            }
+            if let Some(before_ns) = listing.expired_before(&file.policy) {
+                state.record_node_expiry(listing, file, before_ns);
             }
         }
 
@@ -261,6 +264,8 @@ impl<'a> ExportRun<'a> {
                 if self.state.days.remove(key).is_some() {
                     self.retained.insert(key.clone());
                 }
+            } else if self.state.suspect_cutoff(key) >= Some(file.time_range().1) {
+                self.retained.insert(key.clone());
             } else if self.state.days.contains_key(key) {
                 downloads.insert(key.clone(), (file.clone(), String::new()));
             } else if is_listing_complete && self.state.expired_before(key).is_none() {
@@ -380,8 +385,8 @@ impl<'a> ExportRun<'a> {
 
             let is_warned = self.listing.is_warned(&file);
             match self.download(session, &key, file) {
-                // The day must be downloaded again once the warning has ended.
-                Ok(false) if is_warned => {}
+                // The day must be downloaded again once the warning has ended, or the clock is trusted.
+                Ok(false) if is_warned || self.state.suspect_cutoff(&key).is_some() => {}
                 Ok(true) => drop(self.state.days.insert(key, fingerprint)),
                 Ok(false) => drop(self.state.days.remove(&key)),
                 Err(error) if ends_run(&error) => return Err(error),
@@ -415,7 +420,8 @@ impl<'a> ExportRun<'a> {
                     self.command
                         .fetch_expiry_cutoff(session, self.listing, &file)?
                 {
-                    self.state.record_expiry(&file, before_ns);
+                    self.state
+                        .record_node_expiry(self.listing, &file, before_ns);
                 }
                 let whole_day = self.listing.is_warned(&file).then_some(i64::MAX);
                 if let Some(before_ns) = whole_day.or(self.state.expired_before(key)) {

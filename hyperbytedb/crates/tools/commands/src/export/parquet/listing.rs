@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use export_formats::{MeasurementColumns, PolicyLifetime, WarnedTime};
+use points::calendar::DAY_NS;
 use serde::Deserialize;
 
 use super::day::{DayFile, day_range};
@@ -22,6 +23,9 @@ pub struct NodeListing {
     /// For each retention policy, the time in nanoseconds before which points may have expired. Nodes that run an older
     /// release do not send this field.
     pub expired_before: Option<BTreeMap<String, i64>>,
+    /// The node's clock is far ahead, so `expired_before` may move back.
+    #[serde(default)]
+    pub is_clock_suspect: bool,
     #[serde(default)]
     pub policies: BTreeMap<String, PolicyLifetime>,
     /// The database has measurements, but not the selected one.
@@ -76,6 +80,13 @@ impl NodeListing {
         let is_dropped = current.is_none_or(|current| current.created != recorded.created);
         (is_dropped && recorded.duration_ns > 0)
             .then(|| now_ns.saturating_sub(recorded.duration_ns))
+    }
+
+    /// Returns true if a cutoff that the node has reported for a policy may stem from a wrong clock. One that is far beyond
+    /// the listed cutoff shows that the clock may have jumped during the run.
+    pub fn is_cutoff_suspect(&self, policy: &str, before_ns: i64) -> bool {
+        let listed_ns = self.expired_before(policy).unwrap_or(i64::MIN);
+        self.is_clock_suspect || before_ns > listed_ns.saturating_add(DAY_NS)
     }
 
     /// The time before which points of a policy may have expired, in nanoseconds.

@@ -10,6 +10,7 @@ use ownership::Writer;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::day::{DayFile, directory_key};
+use super::listing::NodeListing;
 use crate::store::FileStore;
 
 /// The key of the state file. Other programs ignore files whose names start with an underscore.
@@ -29,6 +30,9 @@ pub struct ExportState {
     /// so the day's file keeps them.
     #[serde(default)]
     pub partly_expired: BTreeMap<String, i64>,
+    /// Cutoffs from a clock that may be wrong. They apply to this run only, so that later deletes still reach young days.
+    #[serde(skip)]
+    suspect_cutoffs: BTreeMap<String, i64>,
     /// The creation versions of the exported databases.
     #[serde(default)]
     pub databases: BTreeMap<String, u64>,
@@ -89,10 +93,26 @@ impl ExportState {
         }
     }
 
+    /// Records a cutoff that the node has reported, for good unless it may stem from a wrong clock.
+    pub fn record_node_expiry(&mut self, listing: &NodeListing, file: &DayFile, before_ns: i64) {
+        if !listing.is_cutoff_suspect(&file.policy, before_ns) {
+            self.record_expiry(file, before_ns);
+        } else if before_ns > file.time_range().0 {
+            let cutoff = self.suspect_cutoffs.entry(file.key()).or_insert(before_ns);
+            *cutoff = before_ns.max(*cutoff);
+        }
+    }
+
+    /// The time before which the points of a file only seem to have expired, by a clock that may be wrong.
+    pub fn suspect_cutoff(&self, key: &str) -> Option<i64> {
+        self.suspect_cutoffs.get(key).copied()
+    }
+
     /// The time before which the points of a file must be kept, in nanoseconds; `None` if none have expired.
     pub fn expired_before(&self, key: &str) -> Option<i64> {
         let whole_day = self.expired.contains(key).then_some(i64::MAX);
-        whole_day.or_else(|| self.partly_expired.get(key).copied())
+        let recorded = whole_day.or_else(|| self.partly_expired.get(key).copied());
+        recorded.max(self.suspect_cutoff(key))
     }
 
     /// Forgets the files for which `keep` returns false.
