@@ -1,17 +1,18 @@
 //! `hyperbytedb correct`: its main paths, and what its tests share.
 
+mod earlier_files;
 mod files;
 mod model;
 mod refusals;
+mod roll_ups;
+mod typing;
 
 use std::collections::BTreeMap;
 use std::net::UdpSocket;
 use std::process::Command;
-use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
-use process_tests::{Client, Node, Sandbox, advice, binary, tools, wait};
-use serde_json::json;
+use process_tests::{Client, Node, Sandbox, advice, binary, tools};
 
 use crate::influx::assert_failure;
 use crate::prompt::Terminal;
@@ -189,24 +190,83 @@ fn condition_can_join_two_time_ranges_with_or() {
 
 #[test]
 fn moved_values_keep_their_types_unless_the_target_declares_one() {
-    let home = Home::new("a v=1i 1\nb v=2i 1\nfloats v=0.5 2\ndeclared v=5i 2");
+    let home = Home::new("a v=1.5 1\nb v=2i 1\nintegers v=5i 2\ndeclared v=5i 2");
     execute(
         home.node.client(),
         "ALTER MEASUREMENT declared ALTER FIELD v TYPE float",
     );
 
-    let mixed = home.apply("UPDATE a SET _name = 'floats'", "a");
+    let mixed = home.apply("UPDATE a SET _name = 'integers'", "a");
     let cast = home.apply("UPDATE b SET _name = 'declared'", "b");
 
     assert!(
-        mixed.contains("gets integer values beside its float ones"),
+        mixed.contains("gets float values beside its integer ones"),
         "{mixed}"
     );
     assert!(cast.contains("only the cast values"), "{cast}");
-    home.assert_values("floats v=1i 1\nfloats v=0.5 2\ndeclared v=2 1\ndeclared v=5 2");
+    home.assert_values("integers v=1.5 1\nintegers v=5i 2\ndeclared v=2 1\ndeclared v=5 2");
 
     tools::run(&mut home.undo("b"));
-    home.assert_values("floats v=1i 1\nfloats v=0.5 2\nb v=2i 1\ndeclared v=5 2");
+    home.assert_values("integers v=1.5 1\nintegers v=5i 2\nb v=2i 1\ndeclared v=5 2");
+}
+
+#[test]
+fn integers_that_move_into_a_field_of_floats_become_floats_and_the_undo_restores_them() {
+    let lines =
+        "W value=1500i,volts=230i,count=3i 1\nkW value=0.25,volts=229.5,raw=7i 2\nkW raw=2500i 3";
+    let home = Home::new(lines);
+
+    home.apply("UPDATE W SET _name = 'kW', value = value / 1000", "points");
+    home.apply(
+        "UPDATE kW SET value = raw, raw = NULL WHERE time = 3",
+        "field",
+    );
+    home.assert_values(
+        "kW value=1.5,volts=230,count=3i 1\nkW value=0.25,volts=229.5,raw=7i 2\nkW value=2500 3",
+    );
+
+    tools::run(&mut home.undo("field"));
+    tools::run(&mut home.undo("points"));
+    home.assert_values(lines);
+}
+
+#[test]
+fn field_that_has_become_a_tag_selects_its_points_after_the_advised_purge() {
+    let home = Home::new("m room=\"hall\",v=1 1\nm room=\"attic\",v=2 2");
+    let selected = || {
+        let query = "SELECT v FROM m WHERE room = 'hall'";
+        home.node.client().rows("d", query)
+    };
+
+    let output = home.apply("UPDATE m SET room::tag = room, room = NULL", "undo");
+    advice::follow(&output, "hyperbytedb compact");
+    assert_eq!(selected(), [[1, 1]]);
+
+    let output = tools::run(&mut home.undo("undo"));
+    assert!(!output.contains("compact"), "{output}");
+    assert_eq!(selected(), [[1, 1]]);
+}
+
+#[test]
+fn preview_shows_the_least_and_the_greatest_changed_number_of_each_field() {
+    let home =
+        Home::new("W,h=a v=2,n=7i,s=\"x\" 1\nW,h=b v=-1.5,n=9i 2\nW,h=b v=30,n=8i 3\nW v=99 4");
+
+    let statement = "UPDATE W SET v = v * 1000, m::field = n, n = NULL WHERE v < 50";
+    let preview = tools::run(&mut home.correct(statement, &[]));
+
+    let ranges: Vec<&str> = preview
+        .lines()
+        .filter(|it| it.contains(" of W: "))
+        .collect();
+    assert_eq!(
+        ranges,
+        [
+            "    m of W: none before, 7i to 9i after",
+            "    n of W: 7i to 9i before, none after",
+            "    v of W: -1.5 to 30.0 before, -1500.0 to 30000.0 after",
+        ]
+    );
 }
 
 #[test]
@@ -286,33 +346,6 @@ fn source_stays_if_its_replacement_is_overwritten_between_the_passes() {
     );
 
     home.assert_values("m old=1,new=9 1\nm old=2,new=9 2\nm new=3 3");
-}
-
-#[test]
-fn printed_backfills_correct_a_roll_up_and_the_roll_up_of_its_results() {
-    let home = Home::new(&format!("m v=20 {LATER_NS}\nm v=85 {}", LATER_NS + 1));
-    let client = home.node.client();
-    client.run(
-        "CREATE CONTINUOUS QUERY \"a day\" ON d BEGIN SELECT max(v) AS v INTO days FROM hours GROUP BY time(1d) END;
-         CREATE CONTINUOUS QUERY hourly ON d BEGIN SELECT max(v) AS v INTO hours FROM m GROUP BY time(1h) END",
-    );
-    client.write(
-        "d",
-        "hours v=85 1699999200000000000\ndays v=85 1699920000000000000",
-    );
-
-    let output = home.apply("DELETE FROM m WHERE v = 85", "undo");
-    for backfill in output.lines().filter(|line| line.starts_with("BACKFILL")) {
-        client.run(backfill);
-    }
-
-    wait::eventually(Duration::from_secs(60), || {
-        assert_eq!(
-            client.rows("d", "SELECT v FROM days")[0][1],
-            json!(20),
-            "{output}"
-        );
-    });
 }
 
 #[test]

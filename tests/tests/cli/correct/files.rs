@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::node::kill_and_reap;
-use process_tests::tools;
+use process_tests::{advice, tools};
 
 use super::{Home, parse_values};
 use crate::influx::assert_failure;
@@ -92,11 +92,16 @@ fn killed_undo_keeps_its_file_locked_until_then_and_can_only_be_repeated() {
     assert_failure(
         &mut home.correct(SCALE, &["--apply", "undo"]),
         1,
+        "the undo of this file is unfinished",
+    );
+    let output = tools::run(&mut home.undo("undo"));
+    assert!(output.contains("Restored 1 point"), "{output}");
+    home.assert_values("m,h=a v=1 1");
+    assert_failure(
+        &mut home.correct(SCALE, &["--apply", "undo"]),
+        1,
         "an undo has been run",
     );
-    tools::run(&mut home.undo("undo"));
-    home.assert_values("m,h=a v=1 1");
-    assert_failure(&mut home.undo("undo"), 1, "already been undone");
 }
 
 #[test]
@@ -137,11 +142,89 @@ fn undo_in_the_wrong_order_skips_and_succeeds_when_it_is_repeated_as_advised() {
     home.apply("UPDATE m SET v = 0 WHERE time = 1", "second");
 
     assert_failure(&mut home.undo("first"), 3, "undo that one, and repeat");
-    home.node.client().write("d", "m v=20 2");
+    tools::run(&mut home.undo("second"));
+    let output = tools::run(&mut home.undo("first"));
+
+    assert!(output.contains("Restored 1 point."), "{output}");
+    home.assert_values("m v=1 1\nm v=2 2");
+}
+
+#[test]
+fn undo_that_has_found_nothing_because_its_points_had_moved_works_once_they_are_back() {
+    let home = Home::new("m,h=a v=1 1");
+    home.apply("UPDATE m SET twice::field = v * 2", "first");
+    home.apply("UPDATE m SET h = 'b'", "second");
+
+    let output = tools::run(&mut home.undo("first"));
+    assert!(output.contains("Nothing was left to restore"), "{output}");
     tools::run(&mut home.undo("second"));
     tools::run(&mut home.undo("first"));
 
-    home.assert_values("m v=1 1\nm v=20 2");
+    home.assert_values("m,h=a v=1 1");
+}
+
+#[test]
+fn repeated_undo_says_when_the_file_was_used_and_whether_anything_was_left() {
+    let home = Home::new("m,h=a v=1 1");
+    home.apply(SCALE, "undo");
+    let first = tools::run(&mut home.undo("undo"));
+    assert!(!first.contains("used for an undo"), "{first}");
+
+    let second = tools::run(&mut home.undo("undo"));
+    home.apply(SCALE, "again");
+    let third = tools::run(&mut home.undo("undo"));
+
+    assert!(second.contains("Nothing was left to restore"), "{second}");
+    assert!(
+        third.contains("used for an undo before, at 2") && third.contains("Restored 1 point"),
+        "{third}"
+    );
+    home.assert_values("m,h=a v=1 1");
+}
+
+#[test]
+fn trial_on_a_restored_copy_leaves_the_file_as_it_is_for_the_original() {
+    let home = Home::new("m,h=a v=1 1");
+    home.apply(SCALE, "undo");
+    for line in [
+        "backup --to backups",
+        "restore --from backups --db d --as trial",
+    ] {
+        let mut command = home.sandbox.command(&line.split(' ').collect::<Vec<_>>());
+        tools::run(command.args(["--url", home.node.url()]));
+    }
+    let path = home.sandbox.path().join("undo");
+    let bytes = fs::read(&path).unwrap();
+
+    tools::run(home.undo("undo").args(["--db", "trial"]));
+
+    let trial = home.node.client().get("/api/v1/export?db=trial").text();
+    assert_eq!(parse_values(&trial), parse_values("m,h=a v=1 1"));
+    assert!(fs::read(&path).unwrap() == bytes);
+    tools::run(&mut home.undo("undo"));
+    home.assert_values("m,h=a v=1 1");
+}
+
+#[test]
+fn unfinished_file_is_called_so_to_another_statement_and_both_advised_commands_work() {
+    for (start, lines) in [
+        ("hyperbytedb correct --db", "m,h=b v=10 1"),
+        ("hyperbytedb correct --undo", "m,h=a v=1 1"),
+    ] {
+        let home = Home::new("m,h=a v=1 1");
+        let flags = ["--apply", "undo", "--on-conflict", "keep"];
+        kill_at_request(&home, 4, |url| home.correct_at(url, SCALE, &flags), || {});
+
+        let output = home.correct("DELETE FROM m", &flags).output().unwrap();
+
+        let message = String::from_utf8(output.stderr).unwrap();
+        assert!(
+            output.status.code() == Some(1) && message.contains("is unfinished"),
+            "{message}"
+        );
+        advice::follow(&message, start);
+        home.assert_values(lines);
+    }
 }
 
 #[test]

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Time;
+
 /// A database, under its own name. DBRP mappings do not apply.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct DatabaseDescription {
@@ -29,6 +31,9 @@ pub struct PolicyDescription {
     pub is_default: bool,
     pub has_subscriptions: bool,
     pub has_streams: bool,
+    /// Earlier points may have expired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expired_before: Option<Time>,
     /// Sorted by measurement.
     pub tables: Vec<TableDescription>,
 }

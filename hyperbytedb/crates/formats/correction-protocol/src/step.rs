@@ -163,13 +163,16 @@ fn has_valid_names(series: &Series, field: &str) -> bool {
     !has_empty_name && field != "time"
 }
 
-/// The outcome of a step. All changes that it does not list are made, now or earlier.
+/// The outcome of a step. All changes that are neither skipped nor expired are made, now or earlier.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct StepReport {
     /// The indexes of the changes that were not made, because somebody has given one of their values another content.
     pub skipped: Vec<usize>,
     /// The indexes of the changes whose points have expired.
     pub expired: Vec<usize>,
+    /// The indexes of the changes whose values had their new contents already. An older node lists none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unchanged: Vec<usize>,
 }
 
 /// The response to `lookup=true`, with which the node changes nothing, and ignores the old and the new contents.

@@ -68,6 +68,8 @@ pub(crate) struct Lexer {
     chars: Vec<char>,
     line_starts: Vec<usize>,
     cursor: usize,
+    /// Whether numbers may also be spelt as in line protocol, such as `90i` and `1e3`.
+    pub(crate) reads_line_protocol_numbers: bool,
 }
 
 impl Lexer {
@@ -89,6 +91,7 @@ impl Lexer {
             chars,
             line_starts,
             cursor: 0,
+            reads_line_protocol_numbers: false,
         }
     }
 
@@ -379,7 +382,15 @@ impl Lexer {
                 text.push('.');
                 self.read_digits(&mut text);
             }
+            self.read_exponent(&mut text);
             return Lexeme::new(Token::Number, position, text);
+        }
+        if self.read_exponent(&mut text) {
+            return Lexeme::new(Token::Number, position, text);
+        }
+        if self.reads_line_protocol_numbers && self.is_at_integer_suffix() {
+            self.cursor += 1;
+            return Lexeme::new(Token::Integer, position, text);
         }
         if !self.peek_char().is_some_and(is_unit_char) {
             return Lexeme::new(Token::Integer, position, text);
@@ -392,6 +403,30 @@ impl Lexer {
             self.cursor += 1;
         }
         Lexeme::new(Token::Duration, position, text)
+    }
+
+    /// Returns true if it has read an exponent, such as `e3` or `E-3`.
+    fn read_exponent(&mut self, text: &mut String) -> bool {
+        if !self.reads_line_protocol_numbers {
+            return false;
+        }
+
+        let start_length = match self.chars.get(self.cursor..) {
+            Some(['e' | 'E', '+' | '-', '0'..='9', ..]) => 2,
+            Some(['e' | 'E', '0'..='9', ..]) => 1,
+            _ => return false,
+        };
+        text.extend(&self.chars[self.cursor..][..start_length]);
+        self.cursor += start_length;
+        self.read_digits(text);
+        true
+    }
+
+    fn is_at_integer_suffix(&self) -> bool {
+        match self.chars.get(self.cursor..) {
+            Some(['i', rest @ ..]) => !rest.first().is_some_and(|c| is_ident_char(*c)),
+            _ => false,
+        }
     }
 
     fn read_digits(&mut self, text: &mut String) {

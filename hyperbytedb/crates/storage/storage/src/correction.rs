@@ -28,7 +28,7 @@ use points::Batch;
 
 pub(crate) use self::description::{describe_database, policy_id};
 use self::lookup::{ColumnChoice, StepLookup};
-use self::verdict::{Verdict, judge};
+use self::verdict::{Verdict, is_made, judge};
 use crate::catalog::change::SchemaChange;
 use crate::catalog::part::{CorrectionChange, TombstonePart, ValueRemoval};
 use crate::catalog::pin::DatabasePin;
@@ -179,8 +179,13 @@ impl ReservedStep<'_> {
             let found;
             (found, remaining) = remaining.split_at(change.len());
             match judge(change, found, self.version, tables.cutoff) {
-                Verdict::Make => changed.extend(change.iter().zip(found)),
-                Verdict::MadeAlready => {}
+                Verdict::Make => {
+                    changed.extend(change.iter().zip(found));
+                    if is_made(change, found) {
+                        report.unchanged.push(index);
+                    }
+                }
+                Verdict::MadeAlready => report.unchanged.push(index),
                 Verdict::Skip => report.skipped.push(index),
                 Verdict::Expired => report.expired.push(index),
             }

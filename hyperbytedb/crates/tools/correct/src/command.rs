@@ -1,29 +1,30 @@
 //! The options of `hyperbytedb correct`, and the course of a preview, a correction and an undo.
 
-use std::collections::BTreeMap;
+mod database;
+mod invocation;
+
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use chrono::Utc;
 use clap::Args;
 use client::connection::Connection;
 use client::output::{
-    CommandError, PartialFailure, escape_line, format_count, report_outcome, shell_quote, warn,
+    CommandError, PartialFailure, escape_line, format_count, report_outcome, warn,
 };
 use client::server_url::parse_database_url;
-use correction_protocol::DatabaseDescription;
-use influxql::{parse_correction, quote_ident};
+use influxql::{CorrectionStatement, parse_correction};
 
-use crate::batch::{Batch, Pass, Policy};
+use self::database::Database;
+use self::invocation::{finish_command, node_address, purge_command, undo_command};
+use crate::batch::Pass;
+use crate::effects::Effects;
 use crate::error::{CorrectError, FileError, Result, StatementError};
-use crate::journal::{Address, Header, Journal, Request, Tally};
-use crate::node::Node;
-use crate::passes::{LivePolicy, run_passes, skipped_points};
-use crate::plan::{Extent, Summary, plan};
+use crate::journal::{Address, Header, Journal, Request};
+use crate::passes::{run_passes, skipped_points};
 use crate::point::shorten;
 use crate::report::{self, print_lines};
-use crate::roll_ups::backfills;
-use crate::statement::{OnConflict, bind};
+use crate::roll_ups;
+use crate::statement::OnConflict;
 
 const SHOWN_SKIPPED_POINTS: usize = 20;
 
@@ -90,146 +91,19 @@ pub fn run(command: &CorrectCommand) -> ExitCode {
 /// How a command ends that was not refused.
 type Ending = Result<(), PartialFailure>;
 
-/// A database on a node that has answered.
-struct Database {
-    name: String,
-    connection: Connection,
-    node: Node,
-    description: DatabaseDescription,
-    /// Whether it is a copy of the database that a file belongs to, so that its policies have other ids.
-    is_copy: bool,
-}
-
-impl Database {
-    fn connect(connection: &Connection, name: &str) -> Result<Self> {
-        connection.announce_node();
-
-        let mut node = Node::new(connection, name)?;
-        Ok(Self {
-            name: name.to_string(),
-            connection: connection.clone(),
-            description: node.describe()?,
-            node,
-            is_copy: false,
-        })
-    }
-
-    fn live_policies(&self, extent: &Extent) -> Vec<LivePolicy> {
-        let find_live = |planned: &Policy| {
-            let present = self.description.policies.iter().find(|present| {
-                present.name == planned.name && (self.is_copy || present.id == planned.id)
-            })?;
-            Some(LivePolicy {
-                planned: planned.clone(),
-                present: Policy {
-                    name: present.name.clone(),
-                    id: present.id.clone(),
-                },
-            })
-        };
-        extent.policies.iter().filter_map(find_live).collect()
-    }
-
-    fn has_planned_measurement(&self, extent: &Extent) -> bool {
-        self.description.policies.iter().any(|policy| {
-            let planned = extent.tables.get(&policy.name);
-            policy
-                .tables
-                .iter()
-                .any(|table| planned.is_some_and(|tables| tables.contains_key(&table.measurement)))
-        })
-    }
-
-    fn check_no_obstacle(&self) -> Result<()> {
-        match &self.description.obstacle {
-            Some(obstacle) => Err(CorrectError::Obstacle(obstacle.clone())),
-            None => Ok(()),
-        }
-    }
-
-    fn check_room(&self, summary: &Summary) -> Result<()> {
-        if summary.tombstones.fits_into(self.description.spare) {
-            Ok(())
-        } else {
-            Err(CorrectError::NoRoom)
-        }
-    }
-
-    /// Refuses a file of another node, or of a database that has been dropped and created again.
-    ///
-    /// `restore --database` creates a database again too, and only the user knows that. `may_be_copy` says that the user
-    /// has named the database for an undo.
-    fn check_belongs(&mut self, journal: &Journal, may_be_copy: bool) -> Result<()> {
-        let extent = &journal.extent;
-        if extent.policies.is_empty() || !self.live_policies(extent).is_empty() {
-            return Ok(());
-        }
-        if may_be_copy && self.has_planned_measurement(extent) {
-            self.is_copy = true;
-            return Ok(());
-        }
-
-        Err(journal.error(FileError::OtherDatabase {
-            database: quote_ident(&self.name),
-            url: self.connection.redacted_url(),
-        }))
-    }
-
-    /// The node would refuse every step that names such a measurement.
-    fn check_no_old_name(&self, extent: &Extent) -> Result<()> {
-        for measurement in extent.tables.values().flat_map(BTreeMap::keys) {
-            if let Some(new_name) = self.description.old_names.get(measurement) {
-                return Err(CorrectError::OldName {
-                    old: quote_ident(measurement),
-                    new: quote_ident(new_name),
-                });
-            }
-        }
-        Ok(())
-    }
-
-    /// Plans the correction, and prints the preview.
-    fn plan(
-        &mut self,
-        request: &Request,
-        on_batch: &mut dyn FnMut(&Batch) -> Result<()>,
-    ) -> Result<Summary> {
-        let statement = parse_correction(&request.statement).map_err(StatementError::from)?;
-        let now = Utc::now().timestamp_nanos_opt().unwrap_or(i64::MAX);
-        let rules = bind(&statement, &self.description, request.on_conflict, now)?;
-        let summary = plan(&mut self.node, &rules, request.on_conflict, on_batch)?;
-        self.check_no_old_name(&summary.extent)?;
-
-        let mut passes = Vec::new();
-        if summary.points > 0 {
-            passes.push(Pass::Write);
-        }
-        if summary.tombstones.tombstones > 0 {
-            passes.push(Pass::Remove);
-        }
-        print_lines(&report::preview(
-            &summary,
-            statement.assignments.is_empty(),
-            request.on_conflict,
-        ));
-        print_lines(&report::consequences(
-            &self.description,
-            &summary.extent,
-            &passes,
-        ));
-        Ok(summary)
-    }
-}
-
 fn preview(connection: &Connection, request: &Request) -> Result<()> {
     let mut database = Database::connect(connection, &request.database)?;
-    let summary = database.plan(request, &mut |_| Ok(()))?;
+    let statement = parse(request)?;
+    let summary = database.plan(&statement, request.on_conflict, &mut |_| Ok(()))?;
 
-    let mut lines = report::roll_ups(backfills(
-        &database.description,
-        &database.name,
-        &summary.extent,
-    ));
+    let mut lines = roll_ups::advise(&Effects {
+        database: &database.name,
+        description: &database.description,
+        statement: &statement,
+        extent: &summary.extent,
+        removes: summary.tombstones.tombstones > 0,
+        is_undo: false,
+    });
     if let Err(refusal) = database
         .check_no_obstacle()
         .and(database.check_room(&summary))
@@ -249,7 +123,7 @@ fn apply(command: &CorrectCommand, request: Request, path: &Path) -> Result<Endi
     let mut journal = Journal::open(path, true)?;
     let Some(header) = journal.header.clone().filter(|_| journal.is_begun()) else {
         return match plan_into(&mut journal, &command.connection, request) {
-            Ok(mut database) => Ok(complete(&mut database, &mut journal)),
+            Ok((mut database, statement)) => Ok(complete(&mut database, &mut journal, &statement)),
             Err(error) => {
                 journal.discard();
                 Err(error)
@@ -257,26 +131,18 @@ fn apply(command: &CorrectCommand, request: Request, path: &Path) -> Result<Endi
         };
     };
 
-    if header.request != request {
-        let other = format!(
-            "{} on {}",
-            shorten(&header.request.statement),
-            header.request.database
-        );
-        return Err(journal.error(FileError::OtherCorrection(other)));
-    }
-    if journal.current() > 0 {
-        return Err(journal.error(FileError::UndoBegun));
-    }
-    if journal.runs[0].is_finished {
-        return Err(journal.error(FileError::Finished));
-    }
-
     let connection = connection_for(command, &header.address, &journal)?;
-    resume(&connection, &request.database, false, &mut journal)
+    match refuse_request(&connection, &journal, &header, &request) {
+        Some(refusal) => Err(journal.error(refusal)),
+        None => resume(&connection, &request, &mut journal),
+    }
 }
 
-fn plan_into(journal: &mut Journal, connection: &Connection, request: Request) -> Result<Database> {
+fn plan_into(
+    journal: &mut Journal,
+    connection: &Connection,
+    request: Request,
+) -> Result<(Database, CorrectionStatement)> {
     journal.begin_plan(Header {
         request: request.clone(),
         address: node_address(connection),
@@ -284,11 +150,42 @@ fn plan_into(journal: &mut Journal, connection: &Connection, request: Request) -
 
     let mut database = Database::connect(connection, &request.database)?;
     database.check_no_obstacle()?;
-    let summary = database.plan(&request, &mut |batch| journal.add_batch(batch))?;
+    let statement = parse(&request)?;
+    let summary = database.plan(&statement, request.on_conflict, &mut |batch| {
+        journal.add_batch(batch)
+    })?;
     database.check_room(&summary)?;
 
     journal.end_plan(summary.extent)?;
-    Ok(database)
+    Ok((database, statement))
+}
+
+/// Why a file that has been begun cannot take this request; `None` if it is its own, and unfinished.
+fn refuse_request(
+    connection: &Connection,
+    journal: &Journal,
+    header: &Header,
+    request: &Request,
+) -> Option<FileError> {
+    let is_own = header.request == *request;
+    let has_undo = journal.current() > 0;
+    let is_finished = journal.runs[journal.current()].is_finished;
+
+    Some(match (is_finished, has_undo) {
+        (false, false) if is_own => return None,
+        (false, false) => FileError::UnfinishedCorrection {
+            finish: finish_command(connection, journal, &header.request),
+            undo: undo_command(connection, journal),
+        },
+        (false, true) => FileError::UnfinishedUndo(undo_command(connection, journal)),
+        (true, false) if is_own => FileError::Finished,
+        (true, true) if is_own => FileError::UndoBegun,
+        (true, _) => FileError::OtherCorrection(format!(
+            "{} on {}",
+            shorten(&header.request.statement),
+            header.request.database
+        )),
+    })
 }
 
 fn undo(command: &CorrectCommand, path: &Path) -> Result<Ending> {
@@ -301,55 +198,64 @@ fn undo(command: &CorrectCommand, path: &Path) -> Result<Ending> {
         return Ok(Ok(()));
     }
 
+    let statement = parse(&header.request)?;
     let connection = connection_for(command, &header.address, &journal)?;
     let name = command.db.as_ref().unwrap_or(&header.request.database);
-    let may_be_copy = command.db.is_some();
-    if journal.current() > 0 {
-        let last_undo = &journal.runs[journal.current()];
-        if !last_undo.is_finished {
-            return resume(&connection, name, may_be_copy, &mut journal);
-        }
-        if last_undo.tally.skipped == 0 {
-            return Err(journal.error(FileError::Undone));
-        }
-    }
+    let earlier_undo = journal.runs[1..].last();
+    let has_unfinished_undo = earlier_undo.is_some_and(|run| !run.is_finished);
+    let note = earlier_undo.map(|run| report::earlier_undo(run.last_step_ns));
 
-    let mut database = Database::connect(&connection, name)?;
-    database.check_belongs(&journal, may_be_copy)?;
-    database.check_no_obstacle()?;
+    let connected = Database::connect(&connection, name)
+        .and_then(|database| database.check_no_obstacle().map(|()| database));
+    let mut database = match connected {
+        Err(error) if has_unfinished_undo => {
+            let advice = undo_command(&connection, &journal);
+            return Ok(Err(unfinished(&error, &journal, &advice)));
+        }
+        connected => connected?,
+    };
+    database.check_belongs(&journal, command.db.is_some())?;
 
-    let passes: Vec<Pass> = journal.steps(1).iter().map(|step| step.pass).collect();
     print_lines(&report::consequences(
         &database.description,
         &journal.extent,
-        &passes,
+        &journal.passes(1),
     ));
-    journal.begin_undo()?;
-    Ok(complete(&mut database, &mut journal))
+    if database.is_copy {
+        journal.begin_undo_on_copy();
+    } else {
+        print_lines(note.as_slice());
+        journal.begin_undo()?;
+    }
+    Ok(complete(&mut database, &mut journal, &statement))
 }
 
-/// Goes on with the run that an earlier command has left unfinished.
-fn resume(
-    connection: &Connection,
-    name: &str,
-    may_be_copy: bool,
-    journal: &mut Journal,
-) -> Result<Ending> {
+/// Goes on with the correction that an earlier command has left unfinished.
+fn resume(connection: &Connection, request: &Request, journal: &mut Journal) -> Result<Ending> {
+    let statement = parse(request)?;
     let advice = undo_command(connection, journal);
-    let mut database = match Database::connect(connection, name) {
+    let mut database = match Database::connect(connection, &request.database) {
         Ok(database) => database,
         Err(error) => return Ok(Err(unfinished(&error, journal, &advice))),
     };
-    database.check_belongs(journal, may_be_copy)?;
+    database.check_belongs(journal, false)?;
 
     Ok(match database.check_no_obstacle() {
-        Ok(()) => complete(&mut database, journal),
+        Ok(()) => complete(&mut database, journal, &statement),
         Err(error) => Err(unfinished(&error, journal, &advice)),
     })
 }
 
+fn parse(request: &Request) -> Result<CorrectionStatement, StatementError> {
+    Ok(parse_correction(&request.statement)?)
+}
+
 /// Sends the remaining steps of the latest run, and reports its result.
-fn complete(database: &mut Database, journal: &mut Journal) -> Ending {
+fn complete(
+    database: &mut Database,
+    journal: &mut Journal,
+    statement: &CorrectionStatement,
+) -> Ending {
     let advice = undo_command(&database.connection, journal);
     let policies = database.live_policies(&journal.extent);
     run_passes(&mut database.node, journal, &policies)
@@ -357,15 +263,11 @@ fn complete(database: &mut Database, journal: &mut Journal) -> Ending {
 
     let is_undo = journal.current() > 0;
     let tally = journal.runs[journal.current()].tally;
-    print_lines(&result_lines(tally, is_undo, &advice));
+    print_lines(&report::result(tally, is_undo, &advice));
     let skipped = skipped_points(journal, SHOWN_SKIPPED_POINTS)
         .map_err(|error| unfinished(&error, journal, &advice))?;
     print_lines(&report::skipped(&skipped, tally.skipped));
-    print_lines(&report::roll_ups(backfills(
-        &database.description,
-        &database.name,
-        &journal.extent,
-    )));
+    print_next_steps(database, journal, statement);
 
     // This comes last, so that a command that is killed before its output can still be repeated.
     journal
@@ -387,21 +289,21 @@ fn complete(database: &mut Database, journal: &mut Journal) -> Ending {
     )))
 }
 
-fn result_lines(tally: Tally, is_undo: bool, undo_command: &str) -> Vec<String> {
-    let points = format_count(tally.completed, "point");
-    let mut lines = vec![if is_undo {
-        format!("Restored {points}.")
-    } else {
-        format!("Corrected {points}. To restore the old values, run `{undo_command}`.")
-    }];
+fn print_next_steps(database: &Database, journal: &Journal, statement: &CorrectionStatement) {
+    let effects = Effects {
+        database: &database.name,
+        description: &database.description,
+        statement,
+        extent: &journal.extent,
+        removes: journal.passes(journal.current()).contains(&Pass::Remove),
+        is_undo: journal.current() > 0,
+    };
 
-    if tally.expired > 0 {
-        lines.push(format!(
-            "Points that were left out, because they have expired or their retention policy is gone: {}",
-            tally.expired
-        ));
+    let purge = purge_command(&database.connection, &database.name);
+    for tag in effects.hidden_tags() {
+        print_lines(&[report::hidden_tag(tag, &purge)]);
     }
-    lines
+    print_lines(&roll_ups::advise(&effects));
 }
 
 fn unfinished(error: &CorrectError, journal: &Journal, undo_command: &str) -> PartialFailure {
@@ -417,33 +319,6 @@ fn unfinished(error: &CorrectError, journal: &Journal, undo_command: &str) -> Pa
         escape_line(&error.to_string()),
         escape_line(&advice)
     ))
-}
-
-/// The command that undoes a correction from any directory.
-fn undo_command(connection: &Connection, journal: &Journal) -> String {
-    let path = absolute(journal.path()).to_string_lossy().into_owned();
-    let mut words = vec!["--undo".to_string(), path];
-
-    let saved_address = journal.header.as_ref().map(|header| &header.address);
-    if saved_address != Some(&node_address(connection)) {
-        words.push(format!("--url={}", connection.redacted_url()));
-    }
-    words.extend(connection.with_absolute_paths().login_arguments());
-
-    let quoted: Vec<String> = words.iter().map(|word| shell_quote(word)).collect();
-    format!("hyperbytedb correct {}", quoted.join(" "))
-}
-
-/// Without a current directory, the path as it was given is the best there is.
-fn absolute(path: &Path) -> PathBuf {
-    std::path::absolute(path).unwrap_or_else(|_| path.to_path_buf())
-}
-
-fn node_address(connection: &Connection) -> Address {
-    Address {
-        url: connection.redacted_url(),
-        unix_socket: connection.unix_socket().map(absolute),
-    }
 }
 
 /// The connection to the node of a file. A connection looks up saved credentials by its own address, so those of the

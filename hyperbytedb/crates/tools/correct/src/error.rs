@@ -58,6 +58,8 @@ pub enum StatementError {
     Syntax(#[from] ParseError),
     #[error(transparent)]
     Time(#[from] ConditionError),
+    #[error(transparent)]
+    TimeSlip(#[from] TimeSlip),
     #[error("the database has no retention policy {0}")]
     UnknownPolicy(String),
     #[error("the database has no measurement {0}; SHOW MEASUREMENTS lists the names")]
@@ -71,6 +73,11 @@ pub enum StatementError {
          for a new key"
     )]
     UnknownTarget(String),
+    #[error("{flux} is a name of Flux; in a correction, write {instead}")]
+    FluxName {
+        flux: &'static str,
+        instead: &'static str,
+    },
     #[error("{key} is both a tag and a field of {measurement}; write {key}::field or {key}::tag")]
     AmbiguousKey { key: String, measurement: String },
     #[error("{0} has a type after its name, but only ::field and ::tag can stand there")]
@@ -99,6 +106,35 @@ pub enum StatementError {
     TooDeep,
     #[error("the regular expression /{pattern}/ cannot be used: {reason}")]
     Regex { pattern: String, reason: String },
+}
+
+/// A bound on `time` that almost certainly means another time than was intended.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum TimeSlip {
+    #[error(
+        "time is compared with {bound}, which is no date, because it has no single quotes; write the date as '{date}'"
+    )]
+    UnquotedDate { bound: String, date: String },
+    #[error(
+        "time is compared with {number}, which counts nanoseconds, because it has no unit; write {number}{unit} for \
+         {intended}, or '{literal}' if you do mean that time"
+    )]
+    TimeWithoutUnit {
+        number: i64,
+        unit: &'static str,
+        intended: String,
+        literal: String,
+    },
+    #[error(
+        "the bound on time adds or subtracts {0} nanoseconds, because that number has no unit; write {0}s for seconds, \
+         {0}d for days, or {0}ns if you do mean nanoseconds"
+    )]
+    OffsetWithoutUnit(i64),
+    #[error(
+        "time is compared with {duration}, which counts from 1970; write now() - {duration}, or '{literal}' if you do \
+         mean that time"
+    )]
+    DurationWithoutNow { duration: String, literal: String },
 }
 
 /// Why the statement cannot be applied to one point.
@@ -161,6 +197,17 @@ pub enum FileError {
     #[error("the file belongs to another correction, {0}; choose another file")]
     OtherCorrection(String),
     #[error(
+        "the file belongs to another correction, which is unfinished, so some of its values may be changed already. To \
+         finish it, run `{finish}`. To restore the old values instead, run `{undo}`. Do one of these before you correct \
+         the same points with another file"
+    )]
+    UnfinishedCorrection { finish: String, undo: String },
+    #[error(
+        "the undo of this file is unfinished, so some values may still be corrected. Run `{0}`, and then choose another \
+         file for the correction"
+    )]
+    UnfinishedUndo(String),
+    #[error(
         "this correction is finished, and is not made a second time; to make it again all the same, choose another file"
     )]
     Finished,
@@ -168,8 +215,6 @@ pub enum FileError {
         "an undo has been run with this file; to make the correction again, choose another file"
     )]
     UndoBegun,
-    #[error("this correction has already been undone")]
-    Undone,
     #[error(
         "the database {database} on {url} is not the one that this file belongs to; name the right one with --url and \
          --db. An undo also accepts a restored copy of it, if --db names that copy"

@@ -2,6 +2,9 @@
 //!
 //! A **run** is the correction itself, or one undo. It has a fixed list of steps, and an outcome is durable before the next
 //! step is sent. So only the first step without an outcome may or may not have been made.
+//!
+//! An interrupted correction goes on from that step. An undo always begins anew, because the file cannot tell whether an
+//! earlier one has worked on the same data, and what has happened to that since.
 
 mod file;
 
@@ -58,16 +61,18 @@ pub struct Outcome {
     /// Sorted indexes into the batch.
     pub skipped: Vec<usize>,
     pub expired: Vec<usize>,
+    /// The changes in which the first pass of an undo has found nothing to write, and which need the second.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unchanged: Vec<usize>,
     pub tally: Tally,
+    /// When the step was made. The files of earlier versions do not say.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub time_ns: Option<i64>,
 }
 
 impl Outcome {
-    pub fn has_skipped(&self, change: usize) -> bool {
-        self.skipped.binary_search(&change).is_ok()
-    }
-
     pub fn has_left_out(&self, change: usize) -> bool {
-        self.has_skipped(change) || self.expired.binary_search(&change).is_ok()
+        self.skipped.binary_search(&change).is_ok() || self.expired.binary_search(&change).is_ok()
     }
 }
 
@@ -80,6 +85,9 @@ pub struct Tally {
     pub written: u64,
     pub skipped: u64,
     pub expired: u64,
+    /// Those in which an undo has found nothing left to do. They do not count as completed.
+    #[serde(default)]
+    pub unchanged: u64,
 }
 
 /// A payload is one line of this as JSON. That of a batch goes on with the compressed batch.
@@ -94,10 +102,19 @@ enum Record {
     Undo,
 }
 
+#[derive(Debug)]
+enum StoredOutcome {
+    /// The offset of the record, which may be too large to keep.
+    InFile(u64),
+    InMemory(Outcome),
+}
+
 #[derive(Debug, Default)]
 pub struct Run {
-    /// The offsets of the records, which may be too large to keep.
-    outcomes: HashMap<StepId, u64>,
+    outcomes: HashMap<StepId, StoredOutcome>,
+    /// Whether it works on a copy of the database, and so leaves no record in the file.
+    is_on_copy: bool,
+    pub last_step_ns: Option<i64>,
     pub tally: Tally,
     pub is_finished: bool,
 }
@@ -105,6 +122,15 @@ pub struct Run {
 impl Run {
     pub fn has_outcome(&self, step: StepId) -> bool {
         self.outcomes.contains_key(&step)
+    }
+
+    fn add(&mut self, step: StepId, tally: Tally, outcome: StoredOutcome) {
+        self.outcomes.insert(step, outcome);
+        self.tally.completed += tally.completed;
+        self.tally.written += tally.written;
+        self.tally.skipped += tally.skipped;
+        self.tally.expired += tally.expired;
+        self.tally.unchanged += tally.unchanged;
     }
 }
 
@@ -166,12 +192,9 @@ impl Journal {
                 self.extent = extent;
                 self.runs.push(Run::default());
             }
-            (Record::Outcome(step, Outcome { tally, .. }), Some(run)) => {
-                run.outcomes.insert(step, self.end);
-                run.tally.completed += tally.completed;
-                run.tally.written += tally.written;
-                run.tally.skipped += tally.skipped;
-                run.tally.expired += tally.expired;
+            (Record::Outcome(step, outcome), Some(run)) => {
+                run.add(step, outcome.tally, StoredOutcome::InFile(self.end));
+                run.last_step_ns = outcome.time_ns;
             }
             (Record::Finished, Some(run)) => run.is_finished = true,
             (Record::Undo, Some(_)) => self.runs.push(Run::default()),
@@ -272,11 +295,26 @@ impl Journal {
         self.append_durably(Record::Undo)
     }
 
+    /// Begins an undo that the file does not record, because it says nothing about the file's own database.
+    pub fn begin_undo_on_copy(&mut self) {
+        self.runs.push(Run {
+            is_on_copy: true,
+            ..Run::default()
+        });
+    }
+
     pub fn add_outcome(&mut self, step: StepId, outcome: Outcome) -> Result<()> {
+        if let Some(run) = self.runs.last_mut().filter(|run| run.is_on_copy) {
+            run.add(step, outcome.tally, StoredOutcome::InMemory(outcome));
+            return Ok(());
+        }
         self.append_durably(Record::Outcome(step, outcome))
     }
 
     pub fn finish_run(&mut self) -> Result<()> {
+        if self.runs[self.current()].is_on_copy {
+            return Ok(());
+        }
         self.append_durably(Record::Finished)
     }
 
@@ -298,6 +336,13 @@ impl Journal {
         steps
     }
 
+    /// The passes of a run, each of them once.
+    pub fn passes(&self, run: usize) -> Vec<Pass> {
+        let mut passes: Vec<Pass> = self.steps(run).iter().map(|step| step.pass).collect();
+        passes.dedup();
+        passes
+    }
+
     pub fn points_in(&self, step: StepId) -> u64 {
         let (_, head) = &self.batches[step.batch];
         head.points
@@ -311,8 +356,10 @@ impl Journal {
     }
 
     pub fn outcome(&self, run: usize, step: StepId) -> Result<Option<Outcome>> {
-        let Some(&offset) = self.runs[run].outcomes.get(&step) else {
-            return Ok(None);
+        let offset = match self.runs[run].outcomes.get(&step) {
+            None => return Ok(None),
+            Some(StoredOutcome::InMemory(outcome)) => return Ok(Some(outcome.clone())),
+            Some(StoredOutcome::InFile(offset)) => *offset,
         };
         self.read(offset, |record, _| match record {
             Record::Outcome(_, outcome) => Some(Some(outcome)),

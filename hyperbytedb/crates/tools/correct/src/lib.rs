@@ -13,12 +13,14 @@
 //! | `plan` | reads the points, and turns them into batches |
 //! | `journal` | the file, with the plan and the outcomes of its steps |
 //! | `passes` | sends the steps of a correction or of an undo |
+//! | `effects` | what a run does to the measurements, for the advice that follows it |
 //! | `roll_ups`, `report` | the output |
 //! | `command` | the options, and the order of all this |
 
 mod batch;
 mod codec;
 mod command;
+mod effects;
 mod error;
 mod journal;
 mod node;

@@ -1,5 +1,6 @@
 //! Sends the steps of a correction or of an undo, from wherever an earlier command has stopped.
 
+use chrono::Utc;
 use client::progress::PointProgress;
 use correction_protocol::StepReport;
 
@@ -52,7 +53,12 @@ pub fn run_passes(
 
         for &step in steps {
             let Batch { policy, changes } = journal.batch(step.batch)?;
-            let changes = select(journal, step, changes)?;
+            let first_pass = StepId {
+                pass: Pass::Write,
+                ..step
+            };
+            let writes = journal.outcome(run, first_pass)?.unwrap_or_default();
+            let changes = select(journal, step, &writes, changes)?;
 
             let mut report = StepReport::default();
             if let Some(live) = live_policies.iter().find(|live| live.planned == policy) {
@@ -61,7 +67,11 @@ pub fn run_passes(
                 report.expired.extend(0..changes.len());
             }
 
-            journal.add_outcome(step, tally_outcome(&changes, pass, report))?;
+            if run == 0 {
+                // A correction finds its own new values if it repeats a step, and those count as corrected.
+                report.unchanged.clear();
+            }
+            journal.add_outcome(step, tally_outcome(&changes, pass, &writes, report))?;
             progress.add(journal.points_in(step));
         }
     }
@@ -89,27 +99,18 @@ pub fn skipped_points(journal: &Journal, limit: usize) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// The changes of a batch that the latest run sends in this step.
-fn select(journal: &Journal, step: StepId, changes: Vec<Change>) -> Result<Selected> {
-    let run = journal.current();
-    let outcome = |run: usize, pass: Pass| -> Result<Outcome> {
-        let recorded = journal.outcome(run, StepId { pass, ..step })?;
-        Ok(recorded.unwrap_or_default())
-    };
-
+/// The changes of a batch that the latest run sends in this step. `writes` is the outcome of its first pass.
+fn select(
+    journal: &Journal,
+    step: StepId,
+    writes: &Outcome,
+    changes: Vec<Change>,
+) -> Result<Selected> {
     let mut selected: Selected = changes.into_iter().enumerate().collect();
-    if run > 0 {
+    if journal.current() > 0 {
         selected = reversed(journal, step.batch, selected)?;
     }
 
-    // A further undo tries only what the one before has skipped, such as values of a later correction that is now undone.
-    if run > 1 {
-        let writes = outcome(run - 1, Pass::Write)?;
-        let removals = outcome(run - 1, Pass::Remove)?;
-        selected.retain(|(index, _)| writes.has_skipped(*index) || removals.has_skipped(*index));
-    }
-
-    let writes = outcome(run, Pass::Write)?;
     selected.retain(|(index, change)| change.needs(step.pass) && !writes.has_left_out(*index));
     Ok(selected)
 }
@@ -150,9 +151,15 @@ fn reversed(journal: &Journal, batch: usize, mut changes: Selected) -> Result<Se
     Ok(changes)
 }
 
-fn tally_outcome(changes: &Selected, pass: Pass, mut report: StepReport) -> Outcome {
+fn tally_outcome(
+    changes: &Selected,
+    pass: Pass,
+    writes: &Outcome,
+    mut report: StepReport,
+) -> Outcome {
     report.skipped.sort_unstable();
     report.expired.sort_unstable();
+    report.unchanged.sort_unstable();
 
     let mut outcome = Outcome::default();
     let mut tally = Tally::default();
@@ -167,12 +174,25 @@ fn tally_outcome(changes: &Selected, pass: Pass, mut report: StepReport) -> Outc
             if pass == Pass::Write {
                 tally.written += change.points;
             }
-            if pass == Pass::Remove || !change.needs(Pass::Remove) {
-                tally.completed += change.points;
+
+            let has_written = pass == Pass::Remove
+                && change.needs(Pass::Write)
+                && writes.unchanged.binary_search(index).is_err();
+            let is_unchanged = !has_written && report.unchanged.binary_search(&position).is_ok();
+            let is_last_pass = pass == Pass::Remove || !change.needs(Pass::Remove);
+            match (is_last_pass, is_unchanged) {
+                (true, true) => tally.unchanged += change.points,
+                (true, false) => tally.completed += change.points,
+                (false, true) => outcome.unchanged.push(*index),
+                (false, false) => {}
             }
         }
     }
-    Outcome { tally, ..outcome }
+    Outcome {
+        tally,
+        time_ns: Utc::now().timestamp_nanos_opt(),
+        ..outcome
+    }
 }
 
 /// Sends the steps of one pass.
@@ -209,6 +229,9 @@ impl Sender<'_> {
         report
             .expired
             .extend(part.expired.iter().map(|index| offset + index));
+        report
+            .unchanged
+            .extend(part.unchanged.iter().map(|index| offset + index));
         Ok(())
     }
 }

@@ -3,6 +3,7 @@
 mod edit;
 mod moves;
 mod packer;
+mod ranges;
 mod spill;
 mod summary;
 mod tombstones;
@@ -12,6 +13,7 @@ use client::progress::PointProgress;
 use self::edit::PointEdit;
 use self::moves::Moves;
 use self::packer::Packer;
+pub use self::ranges::{NumberRange, Ranges};
 pub use self::summary::{Extent, SeriesSummary, Summary, TableExtent};
 use crate::batch::{Batch, Policy};
 use crate::error::{CorrectError, Result};

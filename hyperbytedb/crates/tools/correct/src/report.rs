@@ -5,13 +5,13 @@ use correction_protocol::{Content, DatabaseDescription, FieldDescription, Policy
 use influxql::quote_ident;
 
 use crate::batch::Pass;
-use crate::plan::{Extent, SeriesSummary, Summary, TableExtent};
+use crate::journal::Tally;
+use crate::plan::{Extent, NumberRange, Ranges, SeriesSummary, Summary, TableExtent};
 use crate::point::{series_name, shorten};
 use crate::statement::OnConflict;
 
 const SHOWN_FIELDS: usize = 5;
-const ROLL_UPS_HEADING: &str =
-    "Roll-ups stay as they are. Once the points have changed, these statements compute them again:";
+const SHOWN_RANGES: usize = 20;
 
 /// Names can contain line breaks, which must not begin a line that looks like a statement to run.
 pub fn print_lines(lines: &[String]) {
@@ -37,6 +37,7 @@ pub fn preview(summary: &Summary, is_delete: bool, on_conflict: Option<OnConflic
         lines.extend([String::new(), format!("… and {other_series} more series")]);
     }
     lines.push(String::new());
+    lines.extend(describe_ranges(&summary.ranges));
 
     let loser = match on_conflict {
         Some(OnConflict::Overwrite) => "Values that a moved one overwrites",
@@ -57,6 +58,37 @@ pub fn preview(summary: &Summary, is_delete: bool, on_conflict: Option<OnConflic
             lines.push(format!("{subject}: {count}"));
         }
     }
+    lines
+}
+
+fn describe_ranges(ranges: &Ranges) -> Vec<String> {
+    let mut fields: Vec<_> = ranges.iter().collect();
+    if fields.is_empty() {
+        return Vec::new();
+    }
+    // A DELETE changes all fields, but the user judges it by those that it reads.
+    fields.sort_by_key(|(_, _, field)| !field.is_read && field.after.is_none());
+
+    let show = |range: &Option<NumberRange>| match range {
+        Some(NumberRange { least, greatest }) if least == greatest => least.to_string(),
+        Some(NumberRange { least, greatest }) => format!("{least} to {greatest}"),
+        None => "none".to_string(),
+    };
+    let mut lines = vec!["The least and the greatest of the numbers that change:".to_string()];
+    for (measurement, name, field) in fields.iter().take(SHOWN_RANGES) {
+        lines.push(format!(
+            "    {} of {}: {} before, {} after",
+            shorten(name),
+            shorten(measurement),
+            show(&field.before),
+            show(&field.after)
+        ));
+    }
+    if fields.len() > SHOWN_RANGES {
+        lines.push(format!("    … and {} more", fields.len() - SHOWN_RANGES));
+    }
+
+    lines.push(String::new());
     lines
 }
 
@@ -215,13 +247,49 @@ pub fn skipped(names: &[String], count: u64) -> Vec<String> {
     lines
 }
 
-/// The statements stand alone on their lines, so that a script can run them.
-pub fn roll_ups(backfills: Vec<String>) -> Vec<String> {
-    if backfills.is_empty() {
-        return backfills;
-    }
+/// `time_ns` is `None` if the file does not say when it was used.
+pub fn earlier_undo(time_ns: Option<i64>) -> String {
+    let time = time_ns.map_or_else(String::new, |time| format!(", at {}", format_time(time)));
+    format!(
+        "Note: This file was used for an undo before{time}. Every undo restores the values that have the corrected \
+         contents, even if somebody has made the same correction again since."
+    )
+}
 
-    let mut lines = vec![ROLL_UPS_HEADING.to_string()];
-    lines.extend(backfills);
+pub fn result(tally: Tally, is_undo: bool, undo_command: &str) -> Vec<String> {
+    let points = format_count(tally.completed, "point");
+    let has_nothing_left = tally.completed == 0 && tally.skipped == 0 && tally.unchanged > 0;
+    let mut lines = vec![if !is_undo {
+        format!("Corrected {points}. To restore the old values, run `{undo_command}`.")
+    } else if has_nothing_left {
+        "Nothing was left to restore. If a later correction has moved or removed the points, undo that one, and repeat \
+         this command."
+            .to_string()
+    } else {
+        format!("Restored {points}.")
+    }];
+
+    for (subject, count) in [
+        (
+            "Points in which nothing was left to restore",
+            tally.unchanged,
+        ),
+        (
+            "Points that were left out, because they have expired or their retention policy is gone",
+            tally.expired,
+        ),
+    ] {
+        if count > 0 {
+            lines.push(format!("{subject}: {count}"));
+        }
+    }
     lines
+}
+
+pub fn hidden_tag(name: &str, purge_command: &str) -> String {
+    let name = quote_ident(name);
+    format!(
+        "Queries take {name} for the field, and need {name}::tag for the tag, until the node has purged all values of \
+         that field. To purge the removed ones now, run `{purge_command}`."
+    )
 }

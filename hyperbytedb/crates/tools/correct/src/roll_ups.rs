@@ -1,90 +1,127 @@
-//! Finds the continuous queries whose results a correction outdates, and the statements that compute them again.
+//! Finds the continuous queries whose results a correction outdates, and what makes those results right again.
+//!
+//! A backfill overwrites results, and removes none. So it does not suffice where a result changes its series or its time,
+//! or vanishes. A rename is then repeated for the target. In the other cases the target is only named: a `DELETE` could
+//! remove results whose points have expired, of which they are the only copy.
 
-use std::collections::BTreeMap;
+mod advice;
+mod query;
+mod rename;
 
-use correction_protocol::{ContinuousQueryDescription, DatabaseDescription};
-use influxql::ast::{Expr, Fill, Measurement, MeasurementName, SelectStatement, Source, Statement};
-use influxql::{MATH_FUNCTIONS, TIME_MAX, TIME_MIN, ensure_stack, parse_statement, quote_ident};
+use std::collections::{BTreeMap, BTreeSet};
+
+use correction_protocol::TableDescription;
+use influxql::ensure_stack;
 use points::TimeSpan;
 
-use crate::node::rfc3339;
-use crate::plan::Extent;
-use crate::statement::SourcePattern;
+use self::advice::{Advice, Cause, Preparation};
+use self::query::{Place, RollUp, Table};
+use self::rename::{Clauses, Rename};
+use crate::effects::Effects;
+use crate::plan::TableExtent;
+use crate::statement::is_measurement_key;
 
-const HOUR_NS: i64 = 3_600_000_000_000;
-const LONGEST_MONTH_NS: i64 = 31 * 24 * HOUR_NS;
-
-/// The result of these depends only on the points of its own interval.
-const LOCAL_AGGREGATES: [&str; 16] = [
-    "bottom",
-    "count",
-    "distinct",
-    "first",
-    "last",
-    "max",
-    "mean",
-    "median",
-    "min",
-    "mode",
-    "percentile",
-    "sample",
-    "spread",
-    "stddev",
-    "sum",
-    "top",
-];
-
-/// A database and a retention policy.
-type Place = (String, String);
-/// The outdated times of each measurement.
-type Outdated = BTreeMap<Place, BTreeMap<String, TimeSpan>>;
-
-struct RollUp<'a> {
-    query: &'a ContinuousQueryDescription,
-    sources: Vec<(Place, SourcePattern)>,
-    target_place: Place,
-    /// `None` for `:MEASUREMENT`.
-    target_name: Option<String>,
-    /// The longest that one of its intervals can be.
-    interval_ns: i64,
-    /// How far before and after the interval of a point that point can change results.
-    reach_before_ns: i64,
-    reach_after_ns: i64,
+/// How the points of a table change, through the correction itself or through the advice.
+#[derive(Debug, Clone)]
+struct TableChange {
+    span: TimeSpan,
+    /// The tags and the fields that change; `None` if any may.
+    keys: Option<BTreeSet<String>>,
+    rename: Option<Rename>,
+    /// False if only tags change.
+    changes_values: bool,
+    /// Whether values vanish in another way than by a change of their tags.
+    loses_values: bool,
+    /// Whether old results may remain in it.
+    is_stale: bool,
 }
 
-/// One `BACKFILL` for each affected query. A query that reads the results of another comes after that one.
-pub fn backfills(
-    description: &DatabaseDescription,
-    database: &str,
-    extent: &Extent,
-) -> Vec<String> {
-    let roll_ups: Vec<RollUp<'_>> = description
-        .continuous_queries
-        .iter()
-        .filter_map(RollUp::new)
-        .collect();
+impl TableChange {
+    fn of_correction(effects: &Effects<'_>, table: &Table, extent: &TableExtent) -> Self {
+        let policy = &table.place.policy;
+        let assignments = &effects.statement.assignments;
+        let rename = Rename::new(effects, policy, &table.measurement);
+        let tag_count = effects.tag_assignments(policy, &table.measurement).len();
+        let changes_values = tag_count == 0 || tag_count < assignments.len();
 
-    let mut outdated = Outdated::new();
-    for (policy, tables) in &extent.tables {
-        let spans = tables
+        let mut keys = BTreeSet::new();
+        keys.extend(rename.iter().flat_map(|rename| rename.tags.iter().cloned()));
+        if changes_values {
+            keys.extend(extent.fields.iter().cloned());
+        }
+
+        // A table that the statement does not cover changes only because points move into it.
+        let only_receives = !effects.is_undo && !effects.covers(policy, &table.measurement);
+        let leaves_measurement = assignments
             .iter()
-            .map(|(name, table)| (name.clone(), table.span));
-        outdated.insert((database.to_string(), policy.clone()), spans.collect());
+            .any(|one| is_measurement_key(&one.name, one.cast));
+        Self {
+            span: extent.span,
+            keys: Some(keys),
+            rename: rename.filter(|_| !leaves_measurement),
+            changes_values,
+            loses_values: effects.removes && changes_values && !only_receives,
+            is_stale: false,
+        }
     }
+
+    fn add(&mut self, other: &Self) {
+        self.span = self.span.hull(other.span);
+        self.keys = None;
+        if self.rename.is_none() {
+            self.rename.clone_from(&other.rename);
+        }
+        self.changes_values |= other.changes_values;
+        self.loses_values |= other.loses_values;
+        self.is_stale |= other.is_stale;
+    }
+}
+
+/// The lines that say what to do about the roll-ups; none if no continuous query is affected.
+pub fn advise(effects: &Effects<'_>) -> Vec<String> {
+    find_advice(effects).lines()
+}
+
+fn find_advice(effects: &Effects<'_>) -> Advice {
+    let queries = &effects.description.continuous_queries;
+    let roll_ups: Vec<RollUp<'_>> = queries.iter().filter_map(RollUp::new).collect();
+    let mut adviser = Adviser {
+        effects,
+        roll_ups: &roll_ups,
+        changes: corrected_tables(effects),
+        advice: Advice::default(),
+    };
 
     let mut is_visited = vec![false; roll_ups.len()];
     let mut readers_first = Vec::new();
-    for index in (0..roll_ups.len()).rev() {
-        if !roll_ups[index].outdated_sources(&outdated).is_empty() {
+    for (index, roll_up) in roll_ups.iter().enumerate().rev() {
+        if adviser.changes.keys().any(|table| roll_up.reads(table)) {
             visit(&roll_ups, index, &mut is_visited, &mut readers_first);
         }
     }
 
-    readers_first
-        .into_iter()
-        .rev()
-        .filter_map(|index| roll_ups[index].backfill(&mut outdated))
-        .collect()
+    for index in readers_first.into_iter().rev() {
+        adviser.add_query(&roll_ups[index]);
+    }
+    adviser.advice
+}
+
+fn corrected_tables(effects: &Effects<'_>) -> BTreeMap<Table, TableChange> {
+    let mut changes = BTreeMap::new();
+    for (policy, tables) in &effects.extent.tables {
+        for (measurement, extent) in tables {
+            let table = Table {
+                place: Place {
+                    database: effects.database.to_string(),
+                    policy: policy.clone(),
+                },
+                measurement: measurement.clone(),
+            };
+            let change = TableChange::of_correction(effects, &table, extent);
+            changes.insert(table, change);
+        }
+    }
+    changes
 }
 
 fn visit(
@@ -105,231 +142,164 @@ fn visit(
     readers_first.push(index);
 }
 
-impl<'a> RollUp<'a> {
-    /// `None` for a query that does not parse, and so cannot run either.
-    fn new(query: &'a ContinuousQueryDescription) -> Option<Self> {
-        let Ok(Statement::CreateContinuousQuery(create)) = parse_statement(&query.text) else {
-            return None;
-        };
-        let target = create.select.target.as_ref()?;
+/// Follows the changes through the queries, each after those whose results it reads.
+struct Adviser<'a> {
+    effects: &'a Effects<'a>,
+    roll_ups: &'a [RollUp<'a>],
+    changes: BTreeMap<Table, TableChange>,
+    advice: Advice,
+}
 
-        let mut roll_up = Self {
-            query,
-            sources: Vec::new(),
-            target_place: place_of(target, query),
-            target_name: match &target.name {
-                MeasurementName::Name(name) => Some(name.clone()),
-                _ => None,
-            },
-            interval_ns: longest_interval_ns(&create.select),
-            reach_before_ns: 0,
-            reach_after_ns: 0,
-        };
-        roll_up.add_select(&create.select);
-        Some(roll_up)
-    }
-
-    fn add_select(&mut self, select: &SelectStatement) {
-        // A meter's reading also closes the interval before it, and counts until the next reading, however late that is.
-        if depends_on_other_intervals(select) {
-            self.reach_before_ns = self
-                .reach_before_ns
-                .saturating_add(longest_interval_ns(select));
-            self.reach_after_ns = i64::MAX;
-        }
-
-        for source in &select.sources {
-            match source {
-                Source::Measurement(measurement) => {
-                    if let Ok(pattern) = SourcePattern::new(measurement) {
-                        self.sources
-                            .push((place_of(measurement, self.query), pattern));
-                    }
-                }
-                Source::Subquery(inner) => {
-                    self.reach_before_ns = self
-                        .reach_before_ns
-                        .saturating_add(longest_interval_ns(inner));
-                    self.add_select(inner);
-                }
-            }
-        }
-    }
-
-    fn may_read_results_of(&self, writer: &Self) -> bool {
-        self.sources.iter().any(|(place, pattern)| {
-            *place == writer.target_place
-                && writer
-                    .target_name
-                    .as_ref()
-                    .is_none_or(|name| pattern.matches_name(name))
-        })
-    }
-
-    /// The outdated measurements that the query reads, with the times for which it must run again.
-    fn outdated_sources(&self, outdated: &Outdated) -> Vec<(String, TimeSpan)> {
-        let mut found = Vec::new();
-        for (place, pattern) in &self.sources {
-            for (name, span) in outdated.get(place).into_iter().flatten() {
-                if pattern.matches_name(name) {
-                    found.push((
-                        name.clone(),
-                        widen(*span, self.reach_before_ns, self.reach_after_ns),
-                    ));
-                }
-            }
-        }
-        found
-    }
-
-    /// The statement, if the query is affected. Its results then become outdated in their turn.
-    fn backfill(&self, outdated: &mut Outdated) -> Option<String> {
-        let sources = self.outdated_sources(outdated);
-        let span = sources
+impl Adviser<'_> {
+    /// Adds the advice for a query, if it is affected. Its results then change in their turn.
+    fn add_query(&mut self, roll_up: &RollUp<'_>) {
+        let sources: Vec<(Table, TableChange)> = self
+            .changes
             .iter()
-            .map(|&(_, span)| span)
-            .reduce(TimeSpan::hull)?;
+            .filter(|(table, _)| roll_up.reads(table))
+            .map(|(table, change)| (table.clone(), change.clone()))
+            .collect();
+        let spans = sources.iter().map(|(_, change)| change.span);
+        let Some(span) = spans.reduce(TimeSpan::hull) else {
+            return;
+        };
 
-        let targets = outdated.entry(self.target_place.clone()).or_default();
-        for (source, span) in sources {
-            // A result has the time at which its interval begins, or that of any point in the interval.
-            let results = widen(span, self.interval_ns, self.interval_ns);
-            let name = self.target_name.clone().unwrap_or(source);
-            let known = targets.entry(name).or_insert(results);
-            *known = known.hull(results);
+        let backfill = roll_up.backfill(roll_up.times_to_compute(span));
+        self.advice.backfills.push(backfill);
+        for (source, change) in &sources {
+            let target = roll_up.target_of(source);
+            let result = self.add_target(roll_up, source, change, &target);
+            self.changes
+                .entry(target)
+                .and_modify(|known| known.add(&result))
+                .or_insert(result);
         }
+    }
 
-        let mut statement = format!(
-            "BACKFILL CONTINUOUS QUERY {} ON {}",
-            quote_ident(&self.query.name),
-            quote_ident(&self.query.database)
-        );
-        let mut keyword = "WHERE";
-        for (operator, time) in [(">=", span.first), ("<=", span.last)] {
-            if TIME_MIN < time && time < TIME_MAX {
-                statement.push_str(&format!(" {keyword} time {operator} '{}'", rfc3339(time)));
-                keyword = "AND";
+    /// Adds what a target needs beside the backfill, and returns how it changes.
+    fn add_target(
+        &mut self,
+        roll_up: &RollUp<'_>,
+        source: &Table,
+        change: &TableChange,
+        target: &Table,
+    ) -> TableChange {
+        let span = roll_up.times_of_results(roll_up.times_to_compute(change.span));
+        let mut rename = change
+            .rename
+            .clone()
+            .filter(|rename| rename.tags.iter().any(|tag| roll_up.groups_by(tag)));
+
+        let mut causes = Vec::new();
+        let has_no_results = self.is_in_database(target) && self.describe(target).is_none();
+        if !has_no_results {
+            causes = self.find_causes(roll_up, source, change, span);
+            if let Some(rename) = &mut rename {
+                if !self.can_repeat(rename, roll_up, source, target) {
+                    rename.clauses = None;
+                }
+                self.add_preparation(rename, target);
+                if rename.clauses.as_ref().is_none_or(|it| it.has_time_bound) {
+                    causes.push(Cause::FormerTags);
+                }
             }
         }
-        Some(statement)
+        if !causes.is_empty() {
+            self.advice.add_remainder(target, span, &causes);
+        }
+
+        TableChange {
+            span,
+            keys: None,
+            rename,
+            changes_values: change.changes_values,
+            loses_values: false,
+            is_stale: !causes.is_empty(),
+        }
     }
-}
 
-/// The node stores a query with the policies of its measurements.
-fn place_of(measurement: &Measurement, query: &ContinuousQueryDescription) -> Place {
-    (
-        measurement
-            .database
-            .as_ref()
-            .unwrap_or(&query.database)
-            .clone(),
-        measurement.retention_policy.clone().unwrap_or_default(),
-    )
-}
+    /// Why old results may remain at the times `results`, apart from a change of their tags.
+    fn find_causes(
+        &self,
+        roll_up: &RollUp<'_>,
+        source: &Table,
+        change: &TableChange,
+        results: TimeSpan,
+    ) -> Vec<Cause> {
+        let compares_changed_key = match &change.keys {
+            Some(keys) => !keys.is_disjoint(&roll_up.compared_keys),
+            None => !roll_up.compared_keys.is_empty(),
+        };
+        let has_expired_points = self
+            .effects
+            .policy(&source.place.policy)
+            .filter(|_| self.is_in_database(source))
+            .and_then(|policy| policy.expired_before)
+            .is_some_and(|time| results.first < time.0);
 
-fn widen(span: TimeSpan, before_ns: i64, after_ns: i64) -> TimeSpan {
-    let last = if after_ns == i64::MAX {
-        i64::MAX
-    } else {
-        span.last.saturating_add(after_ns)
-    };
-    TimeSpan::new(span.first.saturating_sub(before_ns), last)
-}
+        [
+            (Cause::EmptiedInterval, change.loses_values),
+            (Cause::Selector, roll_up.has_selector),
+            (Cause::Filter, roll_up.has_filter || compares_changed_key),
+            (
+                Cause::ExpiredSource,
+                has_expired_points && change.changes_values,
+            ),
+            (Cause::StaleSource, change.is_stale),
+        ]
+        .into_iter()
+        .filter_map(|(cause, applies)| applies.then_some(cause))
+        .collect()
+    }
 
-fn longest_interval_ns(select: &SelectStatement) -> i64 {
-    let Some(interval) = select.interval_at(0) else {
-        return 0;
-    };
+    /// Returns true if the clauses of a rename select, in the target, just the results of the points that they have renamed.
+    fn can_repeat(
+        &self,
+        rename: &Rename,
+        roll_up: &RollUp<'_>,
+        source: &Table,
+        target: &Table,
+    ) -> bool {
+        let Some(Clauses { needed_tags, .. }) = &rename.clauses else {
+            return false;
+        };
 
-    let length = match interval.months {
-        0 => interval.every,
-        months => LONGEST_MONTH_NS.saturating_mul(months.into()),
-    };
-    let clock_change = if select.timezone.is_some() {
-        HOUR_NS
-    } else {
-        0
-    };
-    length.saturating_add(clock_change)
-}
+        let mut mentioned_tags = rename.tags.iter().chain(needed_tags);
+        let has_needed_tags = self
+            .describe(target)
+            .is_none_or(|table| needed_tags.iter().all(|tag| table.tag_keys.contains(tag)));
+        let has_other_sources = self
+            .roll_ups
+            .iter()
+            .any(|writer| writer.mixes_into(target, source));
+        mentioned_tags.all(|tag| roll_up.groups_by(tag)) && has_needed_tags && !has_other_sources
+    }
 
-fn depends_on_other_intervals(select: &SelectStatement) -> bool {
-    let is_local = |name: &str| LOCAL_AGGREGATES.contains(&name) || MATH_FUNCTIONS.contains(&name);
-    let reaches_out = |part: &Expr| matches!(part, Expr::Call { name, .. } if !is_local(name));
+    fn add_preparation(&mut self, rename: &Rename, target: &Table) {
+        let is_corrected_already = self.is_in_database(target)
+            && self
+                .effects
+                .covers(&target.place.policy, &target.measurement);
+        let preparation = match &rename.clauses {
+            _ if is_corrected_already => return,
+            Some(clauses) => Preparation::Update(clauses.text.clone()),
+            None if self.effects.is_undo => Preparation::Undo,
+            None => return,
+        };
+        self.advice.preparations.insert(target.clone(), preparation);
+    }
 
-    matches!(
-        select.fill,
-        Fill::Previous | Fill::Linear | Fill::Hold { .. }
-    ) || select
-        .fields
-        .iter()
-        .any(|field| field.expr.any(reaches_out))
+    fn is_in_database(&self, table: &Table) -> bool {
+        table.place.database == self.effects.database
+    }
+
+    /// `None` if the table has no points, or is in another database than the corrected one.
+    fn describe(&self, table: &Table) -> Option<&TableDescription> {
+        self.effects
+            .table(&table.place.policy, &table.measurement)
+            .filter(|_| self.is_in_database(table))
+    }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::plan::TableExtent;
-
-    /// The statements after a correction of `d.raw.m` at half past ten on the second day of 1970.
-    fn backfills_of(selects: &[(&str, &str)]) -> Vec<String> {
-        let query = |&(name, select): &(&str, &str)| ContinuousQueryDescription {
-            database: "d".to_string(),
-            name: name.to_string(),
-            text: format!("CREATE CONTINUOUS QUERY q ON d BEGIN SELECT {select} END"),
-        };
-        let description = DatabaseDescription {
-            continuous_queries: selects.iter().map(query).collect(),
-            ..DatabaseDescription::default()
-        };
-
-        let time = 69 * HOUR_NS / 2;
-        let table = TableExtent {
-            span: TimeSpan::new(time, time),
-            fields: Default::default(),
-            written: Default::default(),
-        };
-        let extent = Extent {
-            tables: [("raw".to_string(), [("m".to_string(), table)].into())].into(),
-            ..Extent::default()
-        };
-        backfills(&description, "d", &extent)
-    }
-
-    #[test]
-    fn reader_of_outdated_results_comes_after_their_writer_and_others_get_no_backfill() {
-        let statements = backfills_of(&[
-            (
-                "reader",
-                "max(v) INTO d.old.n FROM d.old.m GROUP BY time(1d)",
-            ),
-            (
-                "other",
-                "max(v) INTO d.old.o FROM d.old.x, e.raw.m GROUP BY time(1d)",
-            ),
-            (
-                "per hour",
-                "max(v) INTO d.old.:MEASUREMENT FROM d.raw./.*/ GROUP BY time(1h)",
-            ),
-        ]);
-        assert_eq!(
-            statements,
-            [
-                "BACKFILL CONTINUOUS QUERY \"per hour\" ON d WHERE time >= '1970-01-02T10:30:00Z' AND time <= '1970-01-02T10:30:00Z'",
-                "BACKFILL CONTINUOUS QUERY reader ON d WHERE time >= '1970-01-02T09:30:00Z' AND time <= '1970-01-02T11:30:00Z'",
-            ]
-        );
-    }
-
-    #[test]
-    fn total_of_a_meter_is_computed_from_the_interval_before_and_without_an_end() {
-        let statements = backfills_of(&[(
-            "q",
-            "increase(v) INTO d.raw.n FROM d.raw./.*/ GROUP BY time(1h)",
-        )]);
-        assert_eq!(
-            statements,
-            ["BACKFILL CONTINUOUS QUERY q ON d WHERE time >= '1970-01-02T09:30:00Z'"]
-        );
-    }
-}
+mod tests;

@@ -8,6 +8,7 @@ mod number;
 mod rule;
 mod schema;
 mod term;
+mod time_bound;
 
 use std::rc::Rc;
 
@@ -17,12 +18,23 @@ use influxql::{CorrectionStatement, quote_ident};
 use regex::Regex;
 
 pub use self::assignment::OnConflict;
-pub use self::condition::TagFilter;
-use self::condition::compile_regex;
+pub use self::condition::{TagFilter, compile_regex};
 pub use self::rule::{Corrected, SeriesRule, TableRule, Verdict};
 use self::schema::Schema;
-use self::term::{Binder, is_measurement_key};
+use self::term::Binder;
+pub use self::term::{compare_numbers, is_measurement_key};
 use crate::error::StatementError;
+
+/// The columns of Flux's tables, each with what a correction has in its place.
+const NAMES_OF_FLUX: [(&str, &str); 4] = [
+    ("_measurement", "_name"),
+    (
+        "_field",
+        "the field's own name: `SET new::field = old, old = NULL` renames a field, and `SET old = NULL` removes its values",
+    ),
+    ("_value", "the field's own name, as in `WHERE power > 5000`"),
+    ("_time", "time"),
+];
 
 /// The rules for those tables of one retention policy in which the statement may select a point.
 pub struct PolicyRules<'a> {
@@ -42,7 +54,10 @@ pub fn bind<'a>(
 ) -> Result<Vec<PolicyRules<'a>>, StatementError> {
     let patterns = source_patterns(statement, description)?;
     let is_selected = |policy: &PolicyDescription, measurement: &str| {
-        patterns.is_empty() || patterns.iter().any(|one| one.matches(policy, measurement))
+        patterns.is_empty()
+            || patterns
+                .iter()
+                .any(|one| one.matches(&policy.name, measurement))
     };
     let schema = Rc::new(Schema::new(description));
 
@@ -105,6 +120,14 @@ impl SourcePattern {
         })
     }
 
+    /// `None` for a regular expression.
+    pub fn exact_name(&self) -> Option<&str> {
+        match &self.name {
+            NamePattern::Exact(name) => Some(name),
+            NamePattern::Regex(_) => None,
+        }
+    }
+
     pub fn matches_name(&self, measurement: &str) -> bool {
         match &self.name {
             NamePattern::Exact(name) => name == measurement,
@@ -112,9 +135,8 @@ impl SourcePattern {
         }
     }
 
-    fn matches(&self, policy: &PolicyDescription, measurement: &str) -> bool {
-        self.policy.as_ref().is_none_or(|name| *name == policy.name)
-            && self.matches_name(measurement)
+    pub fn matches(&self, policy: &str, measurement: &str) -> bool {
+        self.policy.as_ref().is_none_or(|name| name == policy) && self.matches_name(measurement)
     }
 }
 
@@ -138,7 +160,7 @@ fn source_patterns(
             policy
                 .tables
                 .iter()
-                .any(|table| pattern.matches(policy, &table.measurement))
+                .any(|table| pattern.matches(&policy.name, &table.measurement))
         };
         if !description.policies.iter().any(has_table) {
             return Err(StatementError::UnknownMeasurement(measurement.to_string()));
@@ -166,7 +188,8 @@ fn check_keys(
         if assignment.value.is_none() {
             read_keys.push((&assignment.name, assignment.cast));
         } else if assignment.cast.is_none() && !is_known(&assignment.name, None) {
-            return Err(StatementError::UnknownTarget(quote_ident(&assignment.name)));
+            let unknown = StatementError::UnknownTarget(quote_ident(&assignment.name));
+            return Err(refuse_name_of_flux(&assignment.name).unwrap_or(unknown));
         }
     }
 
@@ -183,11 +206,18 @@ fn check_keys(
 
     match read_keys.iter().find(|(name, cast)| !is_known(name, *cast)) {
         Some(&(name, cast)) => {
-            let name = name.clone();
-            Err(StatementError::UnknownKey(
-                Expr::VarRef { name, cast }.to_string(),
-            ))
+            let key = Expr::VarRef {
+                name: name.clone(),
+                cast,
+            };
+            Err(refuse_name_of_flux(name).unwrap_or(StatementError::UnknownKey(key.to_string())))
         }
         None => Ok(()),
     }
+}
+
+/// The usual advice for an unknown key would make a tag or a field that Flux cannot show.
+fn refuse_name_of_flux(name: &str) -> Option<StatementError> {
+    let (flux, instead) = NAMES_OF_FLUX.into_iter().find(|(flux, _)| *flux == name)?;
+    Some(StatementError::FluxName { flux, instead })
 }

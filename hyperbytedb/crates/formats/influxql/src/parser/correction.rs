@@ -25,13 +25,14 @@ pub struct Assignment {
     pub value: Option<Expr>,
 }
 
-/// Parses one `DELETE` or `UPDATE`, which may end with `;`.
+/// Parses one `DELETE` or `UPDATE`, which may end with `;`. Its numbers may also be spelt as in line protocol.
 ///
 /// # Errors
 /// When the text is anything else.
 pub fn parse_correction(text: &str) -> Result<CorrectionStatement> {
     let params = Params::new();
     let mut parser = Parser::new(text.trim(), &params);
+    parser.lexer.reads_line_protocol_numbers = true;
     let statement = parser.parse_correction()?;
 
     parser.accept_token(Token::Semicolon);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use correction_protocol::{
     ContinuousQueryDescription, DatabaseDescription, FieldDescription, PolicyDescription,
-    TableDescription,
+    TableDescription, Time,
 };
 
 use super::spare_tombstones;
@@ -21,15 +21,16 @@ pub(crate) fn policy_id(database: &Database, policy: &Policy) -> String {
 pub(crate) fn describe_database(state: &EngineState, name: &str) -> Result<DatabaseDescription> {
     let has_raised_format = state.catalog.has_format_of_corrections()?;
 
+    let now_ns = state.clock.now_ns();
     let schema = state.schema.read();
     let database = schema.database(name)?;
     let mut description = DatabaseDescription {
         policies: database
             .policies
             .iter()
-            .map(|policy| describe_policy(&schema, database, policy))
+            .map(|policy| describe_policy(&schema, database, policy, now_ns))
             .collect(),
-        old_names: old_names(database, state.clock.now_ns()),
+        old_names: old_names(database, now_ns),
         continuous_queries: schema.databases.values().flat_map(queries).collect(),
         is_clustered: state.replication.source.is_some(),
         has_raised_format,
@@ -64,7 +65,13 @@ fn old_names(database: &Database, now_ns: i64) -> BTreeMap<String, String> {
 }
 
 /// Leaves out the tables.
-fn describe_policy(schema: &Schema, database: &Database, policy: &Policy) -> PolicyDescription {
+fn describe_policy(
+    schema: &Schema,
+    database: &Database,
+    policy: &Policy,
+    now_ns: i64,
+) -> PolicyDescription {
+    let cutoff = (policy.duration_ns != 0).then(|| policy.cutoff(now_ns));
     PolicyDescription {
         name: policy.name.clone(),
         id: policy_id(database, policy),
@@ -76,6 +83,7 @@ fn describe_policy(schema: &Schema, database: &Database, policy: &Policy) -> Pol
         has_streams: schema.streams().any(|(_, bucket)| {
             bucket.database.name == database.name && bucket.policy.name == policy.name
         }),
+        expired_before: cutoff.max(policy.expired_before_ns).map(Time),
         tables: Vec::new(),
     }
 }

@@ -52,14 +52,19 @@ pub(super) fn judge(
         return Verdict::Make;
     }
 
+    if is_made(change, found) {
+        Verdict::MadeAlready
+    } else {
+        Verdict::Skip
+    }
+}
+
+/// Returns true if all values but the conditions have their new contents.
+pub(super) fn is_made(change: &[ValueChange], found: &[FoundValue]) -> bool {
     let mut changed = change
         .iter()
         .zip(found)
         .filter(|(value, _)| !value.is_condition())
         .peekable();
-    if changed.peek().is_some() && changed.all(|(value, found)| found.has(value.new.as_ref())) {
-        Verdict::MadeAlready
-    } else {
-        Verdict::Skip
-    }
+    changed.peek().is_some() && changed.all(|(value, found)| found.has(value.new.as_ref()))
 }

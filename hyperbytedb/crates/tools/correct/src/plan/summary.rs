@@ -11,6 +11,7 @@ use points::{FieldType, TimeSpan};
 use serde::{Deserialize, Serialize};
 
 use super::edit::PointEdit;
+use super::ranges::Ranges;
 use crate::batch::{Change, Policy};
 use crate::point::Fields;
 
@@ -26,6 +27,7 @@ pub struct Summary {
     pub conflicts: u64,
     pub tombstones: TombstoneCount,
     pub undo_tombstones: TombstoneCount,
+    pub ranges: Ranges,
     /// The first of the series whose points change.
     pub described: Vec<SeriesSummary>,
     /// All of them, as hashes, since there may be millions.
@@ -81,6 +83,7 @@ impl Summary {
             let Some(corrected) = &edit.corrected else {
                 continue;
             };
+            self.ranges.add(edit, &corrected.fields);
 
             let hash = FixedState::default().hash_one((&policy.name, &edit.series));
             if self.series.insert(hash) && self.described.len() < DESCRIBED_SERIES {

@@ -6,13 +6,13 @@ use std::cmp::Ordering;
 
 use correction_protocol::{Content, Tags};
 use influxql::ast::{BinaryOp, Expr};
-use influxql::split_condition;
 use points::TimeSpan;
 use re2_syntax::translate_regex;
 use regex::Regex;
 use serde::Serialize;
 
 use super::term::{Binder, Key, MAX_DEPTH, Operand, Term, without_parentheses};
+use super::time_bound::compared_times;
 use crate::error::{PointError, StatementError};
 use crate::point::{Fields, Point};
 
@@ -79,8 +79,7 @@ impl Condition {
         }
 
         if without_parentheses(left).is_time() || without_parentheses(right).is_time() {
-            let (_, range) = split_condition(Some(expression), binder.now, None)?;
-            return Ok(Self::Time(TimeSpan::new(range.min, range.max)));
+            return compared_times(op, left, right, binder.now).map(Self::Time);
         }
 
         let side = |side: &Expr| {

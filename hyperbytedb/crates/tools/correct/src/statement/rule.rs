@@ -6,11 +6,11 @@ use std::rc::Rc;
 use correction_protocol::Series;
 use influxql::{CorrectionStatement, quote_ident};
 use points::line_protocol::{FieldValue, write_line};
-use points::{DecodeOptions, TagSet, TimeSpan, decode};
+use points::{DecodeOptions, FieldType, TagSet, TimeSpan, decode};
 
 use super::assignment::{Assignment, OnConflict, bind_assignments, convert};
 use super::condition::{Condition, TagFilter};
-use super::schema::Schema;
+use super::schema::{FieldTypes, Schema};
 use super::term::{Binder, Key, Operand};
 use crate::error::{PointError, StatementError};
 use crate::point::{Fields, Point};
@@ -175,7 +175,14 @@ impl TableRule {
             };
 
             let types = self.schema.field(&corrected.series.measurement, name);
-            let field_type = assignment.result_type(name, result, old, types, &self.policy);
+            let is_new_in_field = corrected.series.measurement != self.measurement
+                || assignment.is_move
+                || !old.contains_key(name);
+            let field_type = if is_new_in_field && self.becomes_float(result, types) {
+                FieldType::Float
+            } else {
+                assignment.result_type(name, result, old, types, &self.policy)
+            };
             let content = convert(result, name, field_type)?;
 
             if assignment.is_move
@@ -192,13 +199,22 @@ impl TableRule {
         Ok(())
     }
 
-    /// Gives the values the types that their new measurement declares. The node would otherwise read them back with
-    /// other contents than were written, and so keep the old points.
-    fn adopt_declared_types(&self, corrected: &mut Corrected) -> Result<(), PointError> {
+    /// Returns true if a number that is new in a field is stored as a float. Queries would not show an integer among
+    /// floats. One that no float represents exactly stays an integer, and the preview warns of that.
+    fn becomes_float(&self, value: Operand<'_>, types: Option<&FieldTypes>) -> bool {
+        types.is_some_and(|types| types.has_only_floats(&self.policy))
+            && value.to_content(FieldType::Float).is_some()
+    }
+
+    /// Gives the values the types of their new measurement. With a declared type, the node would otherwise read them back
+    /// with other contents than were written, and so keep the old points.
+    fn adopt_types(&self, corrected: &mut Corrected) -> Result<(), PointError> {
         for (name, content) in &mut corrected.fields {
             let types = self.schema.field(&corrected.series.measurement, name);
             if let Some(declared) = types.and_then(|types| types.declared) {
                 *content = convert(Operand::of(content), name, declared)?;
+            } else if self.becomes_float(Operand::of(content), types) {
+                *content = convert(Operand::of(content), name, FieldType::Float)?;
             }
         }
         Ok(())
@@ -276,7 +292,7 @@ impl<'a> SeriesRule<'a> {
         };
         table.assign_fields(&point.fields, &results, &mut corrected)?;
         if corrected.series.measurement != self.series.measurement {
-            table.adopt_declared_types(&mut corrected)?;
+            table.adopt_types(&mut corrected)?;
         }
 
         if corrected.series == self.series && corrected.fields == point.fields {

@@ -34,6 +34,12 @@ impl FieldTypes {
             .map(|&(_, field_type)| field_type)
             .collect()
     }
+
+    /// Returns true if the field has only floats, so that an integer which moves into it is to become one.
+    pub fn has_only_floats(&self, policy: &str) -> bool {
+        let types = self.preferred_in(policy);
+        !types.is_empty() && types.iter().all(|one| *one == FieldType::Float)
+    }
 }
 
 impl Schema {

@@ -1,5 +1,6 @@
 //! Expressions whose keys are resolved for one measurement.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::rc::Rc;
 
@@ -138,6 +139,14 @@ impl Term {
             self,
             Self::Tag(_) | Self::Literal(Content::String(_) | Content::Boolean(_))
         )
+    }
+}
+
+/// `None` unless both contents are numbers.
+pub fn compare_numbers(one: &Content, other: &Content) -> Option<Ordering> {
+    match (Operand::of(one), Operand::of(other)) {
+        (Operand::Number(one), Operand::Number(other)) => one.compare(other),
+        _ => None,
     }
 }
 

@@ -1,0 +1,99 @@
+//! The part of a statement that changes tags, and whether it can be repeated for the results of a continuous query.
+
+use std::collections::BTreeSet;
+
+use influxql::Assignment;
+use influxql::ast::{DataType, Expr};
+
+use crate::effects::Effects;
+
+#[derive(Debug, Clone)]
+pub struct Rename {
+    /// The tags that change.
+    pub tags: BTreeSet<String>,
+    /// `None` if the same clauses would not do the same to results.
+    pub clauses: Option<Clauses>,
+}
+
+/// A `SET` and a `WHERE` that mention only tags and times.
+#[derive(Debug, Clone)]
+pub struct Clauses {
+    pub text: String,
+    /// The tags that a table must have, because a correction refuses unknown keys.
+    pub needed_tags: BTreeSet<String>,
+    /// A bound may lie within an interval, whose result then belongs to both names or to neither.
+    pub has_time_bound: bool,
+}
+
+impl Rename {
+    /// `None` if the statement changes no tag of this table.
+    pub fn new(effects: &Effects<'_>, policy: &str, measurement: &str) -> Option<Self> {
+        let assignments = effects.tag_assignments(policy, measurement);
+        if assignments.is_empty() {
+            return None;
+        }
+
+        let condition = effects.statement.condition.as_ref();
+        let values = || assignments.iter().flat_map(|one| &one.value);
+        let read_keys = keys_in(values().chain(condition));
+        let reads_only_tags = read_keys
+            .iter()
+            .all(|&(key, cast)| effects.is_tag(policy, measurement, key, cast));
+        // The correction of a target prints statements too, so the user may run one twice. A swap would then swap back.
+        let is_swap = keys_in(values()).iter().any(|&(key, _)| {
+            assignments
+                .iter()
+                .any(|one| one.name == key && one.value.is_some())
+        });
+
+        let existing_keys = assignments
+            .iter()
+            .filter(|one| one.cast.is_none() || one.value.is_none())
+            .map(|one| one.name.as_str());
+        let needed_tags = read_keys.iter().map(|&(key, _)| key).chain(existing_keys);
+        let clauses = (reads_only_tags && !is_swap && !effects.is_undo).then(|| Clauses {
+            text: spell_clauses(&assignments, condition),
+            needed_tags: needed_tags.map(str::to_string).collect(),
+            has_time_bound: condition.is_some_and(|condition| condition.any(Expr::is_time)),
+        });
+        Some(Self {
+            tags: assignments.iter().map(|one| one.name.clone()).collect(),
+            clauses,
+        })
+    }
+}
+
+fn keys_in<'a>(expressions: impl Iterator<Item = &'a Expr>) -> Vec<(&'a str, Option<DataType>)> {
+    let mut keys = Vec::new();
+    for expression in expressions {
+        expression.walk(&mut |part| {
+            if let Expr::VarRef { name, cast } = part
+                && !part.is_time()
+            {
+                keys.push((name.as_str(), *cast));
+            }
+        });
+    }
+    keys
+}
+
+fn spell_clauses(assignments: &[&Assignment], condition: Option<&Expr>) -> String {
+    let spell = |assignment: &&Assignment| {
+        let key = Expr::VarRef {
+            name: assignment.name.clone(),
+            cast: assignment.cast,
+        };
+        match &assignment.value {
+            // Without its quotes, a key of that name would remove the tag.
+            Some(Expr::VarRef { name, cast: None }) if name.eq_ignore_ascii_case("null") => {
+                format!("{key} = \"{name}\"")
+            }
+            Some(value) => format!("{key} = {value}"),
+            None => format!("{key} = NULL"),
+        }
+    };
+
+    let assignments: Vec<String> = assignments.iter().map(spell).collect();
+    let condition = condition.map_or_else(String::new, |condition| format!(" WHERE {condition}"));
+    format!("SET {}{condition}", assignments.join(", "))
+}
