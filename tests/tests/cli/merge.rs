@@ -2,6 +2,7 @@
 
 mod backups;
 mod directories;
+mod influxdb;
 mod model;
 mod refusals;
 

@@ -1,6 +1,8 @@
 //! `hyperbytedb repair` on a single node without S3.
 
 mod accept_loss;
+mod corrections;
+mod model;
 mod refusals;
 
 use std::fs;
@@ -70,6 +72,24 @@ impl Home {
 
     fn back_up(&self) {
         self.expect(&["backup", "--to", &self.place()], 0, &[]);
+    }
+
+    fn correct(&self, statement: &str, file: &str) {
+        self.expect(
+            &["correct", "--db", "d", statement, "--apply", file],
+            0,
+            &[],
+        );
+    }
+
+    /// Rebuilds the catalog, as the output of a repair advises.
+    fn rebuild(self, output: &str) -> Self {
+        self.node.stop();
+        advice::follow(output, "hyperbytedb recover --from files");
+        Self {
+            node: self.sandbox.start(),
+            sandbox: self.sandbox,
+        }
     }
 
     fn change(&self, statement: &str) {

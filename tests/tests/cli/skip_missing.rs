@@ -5,7 +5,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
 use process_tests::node::find_files;
-use process_tests::{Node, Sandbox};
+use process_tests::{Node, Sandbox, tests_path, tools};
 
 /// A node with a user and three measurements, and its backup.
 struct BackedUpNode {
@@ -108,6 +108,30 @@ fn database_is_restored_from_the_intact_files_of_a_damaged_backup() {
 
     assert_has_only_the_intact_file(&old.node, "e");
     assert!(old.backup_file("corrupt").exists());
+}
+
+#[test]
+fn file_with_a_bad_sector_is_skipped_by_a_restore_and_listed_by_the_verification() {
+    let old = BackedUpNode::new();
+    fs::remove_file(old.backup_file("missing")).unwrap();
+    let mut new = Sandbox::new();
+    let source = tests_path("tests/storage/read_errors/bad_sector.c");
+    let library = tools::compile_library(&source, new.path());
+    new.launcher = vec![
+        "env".to_string(),
+        format!("LD_PRELOAD={}", library.display()),
+        format!("BAD_FILE={}", old.backup_file("corrupt").display()),
+        format!("PASSING_FAULT={}", new.path().join("never").display()),
+    ];
+
+    let (_, output) = new.run_with_config(&["backup", "verify", &old.place]);
+    assert!(
+        output.contains("(Input/output error) (stored as"),
+        "{output}"
+    );
+    old.restore_with_advised_flag(&new, &[]);
+
+    assert_has_only_the_intact_file(&new.start(), "d");
 }
 
 #[test]

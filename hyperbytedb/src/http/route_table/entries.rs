@@ -523,7 +523,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         description: "Used by [`restore --merge`](backup.md#get-points-back). The body has points as columnar MessagePack, \
         with times in nanoseconds, and may be empty. The node looks up each value in `db` and `rp`, following renames. \
         With `apply=true`, it stores the values that it lacks. Otherwise it changes nothing, and the policy need not \
-        exist; `duration_ns` then says how long it would keep points.\n\n\
+        exist; `duration_ns` then says how long it would keep points. \
+        `repair` adds `replace_below`, with which the node also lacks a value if its own has a lower version than that.\n\n\
         | Member | Meaning |\n\
         |---|---|\n\
         | `database`, `has_policy` | The current name of the database, or `null`, and whether it has the policy. |\n\
@@ -547,7 +548,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         Each change is a list of values that change together, provided that each has its `old` or its `new` content. \
         A content is text such as `21.5`, `21i`, `21u`, `true` or `\"on\"`, or `null` for no value. Repeating a step is \
         harmless. The response lists the indexes of the changes that were `skipped`, and of those that have \
-        `expired`. After status 413, send the step in halves.\n\n\
+        `expired`. If some were made already, it lists those as `unchanged`. After status 413, send the step in halves.\n\n\
         | Parameter | Meaning |\n\
         |---|---|\n\
         | `id` | Refuses the step unless the retention policy still has this id of its description. |\n\

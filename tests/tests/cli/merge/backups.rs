@@ -129,8 +129,10 @@ fn merge_that_finds_nothing_lists_the_earlier_backups_which_then_have_the_points
 
     let manifest = format!("--manifest {before}");
     home.merge("--from backups --db d --measurement m")
-        .assert(0, &["no values that match", &manifest])
+        .assert(1, &["no measurement \"m\"", &manifest])
         .assert_lacks(&format!("--manifest {after}"));
+    home.merge("--from backups --db d")
+        .assert(0, &["no values that match", &manifest]);
 
     home.merge(&format!("--from backups {manifest} --apply"))
         .assert(0, &[]);

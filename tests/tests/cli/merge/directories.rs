@@ -117,6 +117,8 @@ fn data_directory_and_wal_are_read_alone_or_together_and_only_the_catalog_knows_
         .assert(3, &["weather,room=hall", "50 values"]);
     home.merge(&format!("{files} --db e"))
         .assert(1, &["no database \"e\"", "\"d\""]);
+    home.merge(&format!("{files} --measurement nope"))
+        .assert(1, &["no measurement \"nope\""]);
     home.merge(&card.option("from", "meta")).assert(1, &[]);
 }
 

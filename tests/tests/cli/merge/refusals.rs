@@ -41,6 +41,11 @@ fn wrong_options_and_paths_are_refused_with_their_cause() {
             1,
             "no retention policy \"week\"",
         ),
+        (
+            "--from backups --measurement n",
+            1,
+            "no measurement \"n\": choose one of [\"m\"]",
+        ),
         ("--from backups --manifest none", 1, "no such backup"),
         ("--from backups --set-aside", 1, "backups has backups"),
         (

@@ -18,7 +18,7 @@ fn corrupt_after_compaction(home: Home) -> Home {
 }
 
 /// The merge that a repair has printed, in the form that [`advice::follow`] takes.
-fn printed_merge(output: &str) -> String {
+pub(super) fn printed_merge(output: &str) -> String {
     let line = output.lines().find(|line| line.contains("restore --merge"));
     format!("`{}`", line.expect(output).trim())
 }

@@ -64,13 +64,8 @@ fn file_that_the_wal_covers_is_not_given_up_and_the_advised_rebuild_brings_it_ba
         1,
         &["the WAL still has its points"],
     );
-    home.node.stop();
-    advice::follow(&output, "hyperbytedb recover --from files");
+    let home = home.rebuild(&output);
 
-    let home = Home {
-        node: home.sandbox.start(),
-        sandbox: home.sandbox,
-    };
     home.assert_is_healthy_with(&["m v=1 1", "m v=2 2", "other v=1 1"]);
 }
 

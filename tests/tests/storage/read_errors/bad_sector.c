@@ -34,3 +34,8 @@ ssize_t pread64(int descriptor, void *buffer, size_t count, off64_t offset) {
     ssize_t (*next)(int, void *, size_t, off64_t) = dlsym(RTLD_NEXT, "pread64");
     return must_fail(descriptor) ? -1 : next(descriptor, buffer, count, offset);
 }
+
+ssize_t copy_file_range(int from, off64_t *from_offset, int to, off64_t *to_offset, size_t count, unsigned flags) {
+    ssize_t (*next)(int, off64_t *, int, off64_t *, size_t, unsigned) = dlsym(RTLD_NEXT, "copy_file_range");
+    return must_fail(from) ? -1 : next(from, from_offset, to, to_offset, count, flags);
+}

@@ -46,6 +46,7 @@ pub mod organization;
 pub mod part;
 pub mod permission;
 pub mod pin;
+mod purged_tombstones;
 pub mod record;
 pub mod refused_spans;
 pub mod secret;

@@ -5,6 +5,9 @@
 
 pub(crate) mod coverage;
 
+use std::fs;
+use std::path::Path;
+
 use crate::catalog::file::FileEntry;
 use crate::error::{Result, StorageError};
 use crate::files::{LocalStore, first_corrupt_offset, mismatch_message};
@@ -32,14 +35,7 @@ pub(crate) fn find_damage(
     file: &FileEntry,
     is_suspect: bool,
 ) -> Result<Option<Damage>> {
-    let reason = match compare_with_entry(data.store(), file) {
-        _ if data.store().lacks(&file.path) => Some(MISSING.to_string()),
-        Err(_) if is_lost(&data.local_path(file)) => {
-            Some("the disk cannot read it (Input/output error)".to_string())
-        }
-        result => result?,
-    };
-    if let Some(reason) = reason {
+    if let Some(reason) = verify_file(data.store(), file)? {
         return Ok(Some(Damage {
             reason,
             is_replaceable: true,
@@ -60,15 +56,31 @@ pub(crate) fn find_damage(
     }
 }
 
-/// Describes how a file differs from the length and the checksums of its entry; `None` if it does not.
+/// Says whether a file of a node or of a backup is missing, has a bad sector, or differs from the length and the
+/// checksums of its entry; `None` if it is intact.
 ///
 /// # Errors
-/// When the file cannot be read, which says nothing about its contents.
-pub(crate) fn compare_with_entry(store: &LocalStore, file: &FileEntry) -> Result<Option<String>> {
-    let reader = match store.open_file(&file.path) {
-        Err(error) if store.lacks(&file.path) => return Ok(Some(error.to_string())),
-        reader => reader?,
+/// When the file cannot be read for a reason that says nothing about it, such as a lack of permission or an absent disk.
+pub(crate) fn verify_file(store: &LocalStore, file: &FileEntry) -> Result<Option<String>> {
+    match compare_with_entry(store, file) {
+        _ if store.lacks(&file.path) => Ok(Some(MISSING.to_string())),
+        Err(_) if has_bad_sector(&store.path(&file.path)) => Ok(Some(
+            "the disk cannot read it (Input/output error)".to_string(),
+        )),
+        result => result,
+    }
+}
+
+/// A disk that was pulled out fails with the same error as a bad sector, but for its directories too.
+fn has_bad_sector(path: &Path) -> bool {
+    let is_listable = |directory: &Path| {
+        fs::read_dir(directory).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok()))
     };
+    is_lost(path) && path.parent().is_some_and(is_listable)
+}
+
+fn compare_with_entry(store: &LocalStore, file: &FileEntry) -> Result<Option<String>> {
+    let reader = store.open_file(&file.path)?;
 
     let read_error = |error| StorageError::io("cannot read file", store.path(&file.path), error);
     let length = reader.length().map_err(read_error)?;

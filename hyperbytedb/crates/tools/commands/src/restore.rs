@@ -18,7 +18,9 @@ use clap::{ArgMatches, Args};
 use client::connection::Connection;
 use client::output::{CommandError, fail, report_outcome};
 use config::Config;
+use influxdb_files::{FindOptions, InfluxSource};
 use storage::backup::Manifest;
+use storage::shell_flag;
 
 pub(crate) use self::fetch::{OnDamage, describe_rows};
 use self::merge::MergeOptions;
@@ -129,6 +131,21 @@ pub fn contacts_node(arguments: &ArgMatches) -> bool {
     arguments.contains_id("database") || arguments.get_flag("merge")
 }
 
+/// The error for a location that has a backup or the directories of InfluxDB; `None` for any other.
+fn refuse_files_of_influxdb(command: &RestoreCommand) -> Option<CommandError> {
+    let path = std::path::absolute(&command.from).ok()?;
+    InfluxSource::find(&path, &FindOptions::default()).ok()?;
+
+    let source = shell_flag("from", &path.to_string_lossy());
+    let target = shell_flag("to", &command.connection.redacted_url());
+    let message = format!(
+        "{} has files of InfluxDB, which only `migrate` reads. To see what it would copy to the node, run \
+         `hyperbytedb migrate plan {source} {target}`, and then follow docs/from-influxdb.md",
+        command.from
+    );
+    Some(message.into())
+}
+
 /// The backup with the given name, or the newest one for which `is_candidate` returns true.
 fn select_backup(
     command: &RestoreCommand,
@@ -141,7 +158,9 @@ fn select_backup(
 
     let names = list_backup_names(store)?;
     if names.is_empty() {
-        return Err(format!("{} has no backups; check the location", command.from).into());
+        return Err(refuse_files_of_influxdb(command).unwrap_or_else(|| {
+            format!("{} has no backups; check the location", command.from).into()
+        }));
     }
 
     let mut candidates = Vec::new();

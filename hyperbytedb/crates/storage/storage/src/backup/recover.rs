@@ -132,6 +132,7 @@ fn rebuild(config: &EngineConfig, may_give_up_all: bool) -> Result<RecoveryRepor
     let mut found = FoundFiles::collect(&data, &listing, &old, &corrupt.covered)?;
     // A tombstone would also delete the files that were just taken in.
     dropped.retain(|table, _| !found.taken_in.contains_key(table));
+    old.reinstate_purged_tombstones();
     old.hide_tables(dropped);
     old.spare_earlier_history(&found.taken_in)?;
 

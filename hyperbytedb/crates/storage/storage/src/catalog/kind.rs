@@ -47,6 +47,7 @@ pub(super) enum RecordKind {
     MirrorMark = b'B',
     PeerRuns = b'P',
     Lineage = b'G',
+    PurgedTombstone = b'Y',
 }
 
 impl RecordKind {

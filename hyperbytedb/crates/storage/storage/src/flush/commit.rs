@@ -127,6 +127,10 @@ fn remove_obsolete_tombstones(
             let seqs: Vec<u64> = tombstones
                 .inspect(|tombstone| {
                     remove_dropped_columns(&schema, database, tombstone, &mut changes);
+                    // A member gets the points of a damaged file from its peers, and not from its WAL.
+                    if state.replication.source.is_none() {
+                        changes.put_purged_tombstone(position, database, &tombstone.tombstone);
+                    }
                 })
                 .map(|tombstone| tombstone.tombstone.seq)
                 .collect();

@@ -36,7 +36,20 @@ pub(crate) fn truncate(state: &EngineState) -> Result<()> {
     positions.truncated = positions.truncated.max(through);
     debug_assert!(positions.are_ordered(), "{positions:?}");
     state.positions_sender.send_replace(*positions);
+    drop(positions);
+
+    if state.replication.source.is_none()
+        && let Err(error) = forget_purged_tombstones(state, through)
+    {
+        tracing::warn!(%error, "the records of purged tombstones stay until the next flush");
+    }
     Ok(())
+}
+
+/// The WAL keeps truncated entries for as long as they share a segment with later ones, or a file is damaged.
+fn forget_purged_tombstones(state: &EngineState, truncated: u64) -> Result<()> {
+    let first_retained = state.wal.first_retained()?.unwrap_or(truncated + 1);
+    state.catalog.forget_purged_tombstones(first_retained)
 }
 
 /// Also truncates the open segment of a single node. If the next start had another WAL, those entries would get this one

@@ -23,7 +23,8 @@
 //!    `compaction::purge_deleted` rewrites the others. Each file records the sequence number of the last tombstone
 //!    applied to it (`clean_seq`), so it is not checked against that tombstone again.
 //! 4. A flush discards the tombstone once the index is clean and nothing it hides is left in the WAL, in memory or in a
-//!    file (`flush::commit`).
+//!    file (`flush::commit`). Flushed entries of the WAL do not count, but a single node keeps a record of the tombstone
+//!    until they are gone too (`catalog::purged_tombstones`).
 //!
 //! Discarding a tombstone too early would bring deleted points back. In a cluster it therefore also waits until the
 //! Raft leader has announced that no older write can arrive (`purged_below`). An open migration keeps tombstones too,

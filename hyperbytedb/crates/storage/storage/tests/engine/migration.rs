@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use storage::backup::recover;
 use storage::migration::{MigrationStep, RunRecord, SourceLink, VerifyScope};
 use storage::{
-    Engine, EngineConfig, MeasurementScope, MigratedWrite, SchemaChange, SeriesPredicate, TimeSpan,
-    Version, WriteOptions, WriteOrigin, WriteRequest,
+    Engine, EngineConfig, MeasurementScope, MigratedWrite, PolicyName, SchemaChange,
+    SeriesPredicate, TimeSpan, Version, WriteOptions, WriteOrigin, WriteRequest,
 };
 
 use crate::common::{VisibleValues, batch, block_on, float, visible_values, write};
+use crate::covered_files::{Home, flush_field};
 use crate::formats::copy_fixture;
 
 fn apply_step(engine: &Engine, step: MigrationStep) {
@@ -216,4 +218,53 @@ fn format_5_tombstone_does_not_hide_migrated_points() {
     assert_eq!(values(&open()), [9.0, 2.0, 3.0].map(float));
     let catalog = rocksdb::DB::open_default(directory.path().join("meta")).unwrap();
     assert_eq!(catalog.get(b"v").unwrap().unwrap(), b"6");
+}
+
+fn migrate_one_value(engine: &Engine) -> VisibleValues {
+    let source = VisibleValues::from([(("a".into(), 1, "v".into()), float(1.0))]);
+    run_migration(engine, &source);
+    apply_step(engine, MigrationStep::Close { is_finished: true });
+    engine.flush().unwrap();
+    source
+}
+
+#[test]
+fn rebuild_does_not_apply_a_purged_delete_to_the_values_of_a_later_migration() {
+    let (home, engine) = Home::new();
+    write(&engine, batch("m", &[("a", 2, &[("v", float(9.0))])]));
+    delete(&engine, "a", TimeSpan::ALL);
+    engine.await_deletes();
+    flush_field(&engine, "other", "v", 0..1);
+    let source = migrate_one_value(&engine);
+    drop(engine);
+    std::fs::write(&home.files("other")[0], "").unwrap();
+
+    recover(&home.config()).unwrap();
+
+    let stored = stored_values(&home.start());
+    assert!(
+        source
+            .iter()
+            .all(|(key, value)| stored.get(key) == Some(value)),
+        "{stored:?}"
+    );
+}
+
+#[test]
+fn merge_of_a_repair_replaces_a_migrated_value_only_if_the_migration_preceded_the_backup() {
+    let (_home, engine) = Home::new();
+    let before = engine.next_version();
+    migrate_one_value(&engine);
+    let after = engine.next_version();
+
+    let replaced_count = |replaces_below| {
+        let policy = PolicyName {
+            database: "db",
+            policy: "autogen",
+        };
+        let mut points = batch("m", &[("a", 1, &[("v", float(2.0))])]);
+        let findings = engine.retain_missing_values(policy, 0, replaces_below, &mut points);
+        findings.unwrap().missing()
+    };
+    assert_eq!([before, after].map(replaced_count), [0, 1]);
 }

@@ -8,7 +8,7 @@ use client::output::{CommandError, warn};
 use client::progress::ProgressDisplay;
 use config::Config;
 use file_store::StoreError;
-use storage::{CatalogId, DamageReport, DamagedFile, FileEntry, TableName};
+use storage::{CatalogId, DamageReport, DamagedFile, FileEntry, TableName, Version};
 
 use crate::backup::{StoredBackup, find_corruption, find_corruption_in_store, list_backup_names};
 use crate::restore::merge_table;
@@ -27,6 +27,12 @@ pub(super) struct Backups {
 /// A backup that has intact files of a damaged file's times.
 pub(super) struct MergeSource {
     pub backup: String,
+    pub taken_ns: i64,
+    /// Whether there is a newer backup, whose files of those times are damaged.
+    pub is_outdated: bool,
+    /// Set if giving up the file may uncover values that it had overwritten. A value of the node with a lower version was
+    /// there when the backup was taken, so the backup has it or its successor.
+    pub replaces_below: Option<Version>,
     /// The name that the table has in the backup.
     pub table: TableName,
 }
@@ -112,14 +118,28 @@ impl Backups {
         Ok(None)
     }
 
-    /// The node's newest backup that has files of a damaged file's times, and has all of them intact.
+    /// The node's newest backup in which the files of a damaged file's times are intact, unless it has nothing to add.
+    ///
+    /// An older backup could then add only what was deleted or corrected between the two.
     pub fn find_merge_source(
         &self,
         file: &DamagedFile,
     ) -> Result<Option<MergeSource>, CommandError> {
         let mut corrupt_keys = HashSet::new();
+        let mut is_outdated = false;
         for backup in self.own_backups() {
             let manifest = &backup.manifest;
+            let database = manifest
+                .databases
+                .iter()
+                .find(|database| database.stored_name() == file.stored_name.database);
+            let database = match (database, &manifest.database) {
+                (Some(database), _) => database,
+                // The backup of another database says nothing about this one.
+                (None, Some(_)) => continue,
+                (None, None) => return Ok(None),
+            };
+
             let files: Vec<&FileEntry> = manifest
                 .tables
                 .iter()
@@ -127,29 +147,28 @@ impl Backups {
                 .flat_map(|table| &table.files)
                 .filter(|other| other.has_rows(file.entry.time_span()))
                 .collect();
-            let database = manifest
-                .databases
+            // Files that the node still has can bring back nothing but deleted points.
+            if files
                 .iter()
-                .find(|database| database.stored_name() == file.stored_name.database);
+                .all(|other| file.overlapping_paths.contains(&other.path))
+            {
+                return Ok(None);
+            }
+
             // Such a copy passes its checksums, but is as damaged as the node's.
             let has_same_damage =
                 !file.is_replaceable && files.iter().any(|other| is_same_file(other, &file.entry));
-
-            // Files that the node still has can bring back nothing but deleted points.
-            let has_other_files = files
-                .iter()
-                .any(|other| !file.overlapping_paths.contains(&other.path));
-
-            if let Some(database) = database
-                && has_other_files
-                && !has_same_damage
-                && self.are_intact(backup, &files, &mut corrupt_keys)?
-            {
+            if !has_same_damage && self.are_intact(backup, &files, &mut corrupt_keys)? {
+                let newest_version = files.iter().map(|other| other.max_version).max();
                 return Ok(Some(MergeSource {
                     backup: backup.name.clone(),
+                    taken_ns: manifest.taken_ns,
+                    is_outdated,
+                    replaces_below: newest_version.filter(|_| file.overlaps_older_file),
                     table: database.current_table_name(&file.stored_name),
                 }));
             }
+            is_outdated = true;
         }
         Ok(None)
     }
@@ -212,6 +231,7 @@ impl Backups {
             &file.stored_name,
             &file.present_name,
             file.entry.time_span(),
+            source.replaces_below,
             connection,
         )
     }

@@ -1,6 +1,6 @@
 //! The texts in which a repair says what is damaged, and what giving it up would cost.
 
-use client::output::{escape_line, format_bytes, format_count};
+use client::output::{escape_line, format_bytes, format_count, format_time};
 use influxql::quote_ident;
 use points::calendar::rfc3339;
 use storage::{DamagedFile, VerifiedFiles, config_flag, shell_flag};
@@ -61,6 +61,12 @@ pub(super) fn describe(Loss { file, source }: &Loss) -> String {
              corrected since that backup would return with them.",
             source.backup
         ));
+        if source.is_outdated {
+            lines.push(format!(
+                "The newer backups have damaged files of those times, so corrections since {} may be undone.",
+                format_time(source.taken_ns)
+            ));
+        }
     }
     if file.overlaps_older_file {
         lines.push(
@@ -129,6 +135,9 @@ fn merge_command(command: &RepairCommand, file: &DamagedFile, source: &MergeSour
         format!("--start {}", rfc3339(file.entry.min_time)),
         format!("--end {}", rfc3339(file.entry.max_time)),
     ]);
+    if let Some(version) = source.replaces_below {
+        options.push(format!("--replace-below {}", version.0));
+    }
 
     let mut text = format!(
         "  hyperbytedb restore --merge {} --apply{}\n",

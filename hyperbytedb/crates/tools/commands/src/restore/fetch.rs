@@ -2,7 +2,6 @@
 
 use std::collections::HashSet;
 use std::fs;
-use std::io::ErrorKind;
 use std::path::Path;
 
 use client::output::{CommandError, format_bytes, format_count, format_time, print, warn};
@@ -11,7 +10,7 @@ use file_store::StoreError;
 use storage::FileEntry;
 use storage::backup::{Manifest, verify_copy};
 
-use crate::backup::StoredBackup;
+use crate::backup::{StoredBackup, find_corruption_in_store};
 use crate::store::FileStore;
 
 /// What to do about a file that is corrupt or missing in a backup.
@@ -20,6 +19,9 @@ pub(crate) enum OnDamage {
     Fail,
     Skip,
 }
+
+/// Copies or links the file with a key to a path.
+type Fetch = fn(&FileStore, &str, &Path) -> Result<(), StoreError>;
 
 /// The paths of the files that were skipped.
 #[must_use]
@@ -51,9 +53,7 @@ pub(super) fn copy_files(
         disk.f_bavail.saturating_mul(disk.f_frsize) >= needed
     });
     if has_room || matches!(store, FileStore::Bucket(_)) {
-        return fetch_files(stored, directory, on_damage, |key, path| {
-            store.fetch(key, path)
-        });
+        return fetch_files(store, stored, directory, on_damage, FileStore::fetch);
     }
 
     warn(&format!(
@@ -71,9 +71,13 @@ pub(super) fn link_files(
     directory: &Path,
     on_damage: OnDamage,
 ) -> Result<SkippedFiles, CommandError> {
-    fetch_files(stored, directory, on_damage, |key, path| {
-        store.link_or_fetch(key, path)
-    })
+    fetch_files(
+        store,
+        stored,
+        directory,
+        on_damage,
+        FileStore::link_or_fetch,
+    )
 }
 
 fn total_bytes(stored: &StoredBackup) -> u64 {
@@ -81,16 +85,17 @@ fn total_bytes(stored: &StoredBackup) -> u64 {
 }
 
 fn fetch_files(
+    store: &FileStore,
     stored: &StoredBackup,
     directory: &Path,
     on_damage: OnDamage,
-    fetch: impl Fn(&str, &Path) -> Result<(), StoreError>,
+    fetch: Fetch,
 ) -> Result<SkippedFiles, CommandError> {
     let mut progress = ProgressDisplay::new(Some(total_bytes(stored)));
     let mut skipped = Vec::new();
     for file in stored.manifest.files() {
         let key = stored.file_key(file);
-        match fetch_file(file, directory, |destination| fetch(&key, destination))? {
+        match fetch_file(store, &key, file, directory, fetch)? {
             None => {}
             Some(damage) if on_damage == OnDamage::Skip => skipped.push((file, damage)),
             Some(damage) => {
@@ -127,33 +132,34 @@ fn fetch_files(
     Ok(SkippedFiles(paths.collect()))
 }
 
-/// Returns what is wrong with the backup's copy if that is corrupt or missing, and then leaves nothing in the directory.
+/// Returns what is wrong with the backup's copy if that is damaged, and then leaves nothing in the directory.
 fn fetch_file(
+    store: &FileStore,
+    key: &str,
     file: &FileEntry,
     directory: &Path,
-    fetch: impl FnOnce(&Path) -> Result<(), StoreError>,
+    fetch: Fetch,
 ) -> Result<Option<String>, CommandError> {
     let destination = directory.join(&file.path);
     fs::create_dir_all(destination.parent().unwrap_or(directory))?;
-    match fetch(&destination) {
-        Ok(()) => {}
-        Err(error) if is_not_found(&error) => return Ok(Some(error.to_string())),
-        Err(error) => return Err(format!("{}: {error}", file.path).into()),
-    }
-
-    let corruption = verify_copy(directory, file)?;
-    if corruption.is_some() {
+    let failure = match fetch(store, key, &destination) {
+        Ok(()) => match verify_copy(directory, file)? {
+            None => return Ok(None),
+            Some(damage) => format!(
+                "its new copy {} is damaged: {damage}",
+                destination.display()
+            ),
+        },
+        Err(error) => error.to_string(),
+    };
+    if destination.exists() {
         fs::remove_file(&destination)?;
     }
-    Ok(corruption)
-}
 
-/// A lack of permission, room or network says nothing about a file.
-fn is_not_found(error: &StoreError) -> bool {
-    match error {
-        StoreError::ObjectNotFound(_) => true,
-        StoreError::Io { error, .. } => error.kind() == ErrorKind::NotFound,
-        _ => false,
+    // The fault may also lie with the disk that receives the file, or with the network.
+    match find_corruption_in_store(store, key, file) {
+        Ok(Some(damage)) => Ok(Some(damage)),
+        Ok(None) | Err(_) => Err(format!("{}: {failure}", file.path).into()),
     }
 }
 

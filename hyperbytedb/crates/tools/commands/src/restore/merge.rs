@@ -18,7 +18,7 @@ use config::Config;
 use points::TimeSpan;
 use storage::backup::Manifest;
 use storage::merging::MergeFindings;
-use storage::{Engine, Table, TableName};
+use storage::{Engine, Table, TableName, Version};
 
 pub(super) use self::options::MergeOptions;
 use self::options::{SelectedDatabase, Selection};
@@ -29,7 +29,7 @@ use self::target::{TargetNode, merge_path};
 use super::copy::{PointSender, uniform_parts};
 use super::directories::{OldDirectories, OldNode};
 use super::running_node::warn_of_converted_fields;
-use super::{RestoreCommand, select_backup};
+use super::{RestoreCommand, refuse_files_of_influxdb, select_backup};
 use crate::backup::{StoredBackup, list_backup_names};
 use crate::store::{FileStore, open_store_with_config};
 
@@ -70,9 +70,14 @@ fn merge_backup(
         format_time(backup.manifest.taken_ns)
     ));
 
+    let databases = selection.databases(&backup.manifest)?;
+    selection
+        .check_measurement([&backup.manifest])
+        .inspect_err(|_| print_earlier_backups(backup_names, &name))?;
+
     let node = TargetNode::connect(&command.connection)?;
     let snapshots = vec![Snapshot::of_backup(store, backup)];
-    let outcome = merge_snapshots(command, selection, node, snapshots)?;
+    let outcome = merge_snapshots(command, selection, node, &databases, snapshots)?;
     outcome.print();
     if !outcome.has_found_anything() {
         print_earlier_backups(backup_names, &name);
@@ -103,28 +108,36 @@ fn merge_directories(
     selection: &Selection,
     path: &Path,
 ) -> Result<MergeOutcome, CommandError> {
-    let directories = OldDirectories::find(path, &command.merge_options)?;
+    let directories = OldDirectories::find(path, &command.merge_options)
+        .map_err(|error| refuse_files_of_influxdb(command).unwrap_or(error))?;
     print(&format!("{directories}\n"));
 
     let node = TargetNode::connect(&command.connection)?;
     let old_node = OldNode::read(&directories)?;
-    let mut outcome = merge_snapshots(command, selection, node, old_node.snapshots())?;
+    let snapshots = old_node.snapshots();
+    // The first snapshot has all databases and policies.
+    let first = snapshots.first().ok_or("the source has no points")?;
+    let databases = selection.databases(&first.manifest)?;
+    let measurement_check = selection.check_measurement(snapshots.iter().map(|it| &it.manifest));
+
+    let mut outcome = merge_snapshots(command, selection, node, &databases, snapshots)?;
     outcome.print();
 
     outcome.unread_files += old_node.warn_of_unread_files(&options::repeated_arguments(command));
+    // Otherwise the measurement may be in the files that were just named.
+    if outcome.unread_files == 0 {
+        measurement_check?;
+    }
     Ok(outcome)
 }
 
-/// The first snapshot must have all databases and policies.
 fn merge_snapshots(
     command: &RestoreCommand,
     selection: &Selection,
     mut node: TargetNode,
+    databases: &[SelectedDatabase],
     snapshots: Vec<Snapshot<'_>>,
 ) -> Result<MergeOutcome, CommandError> {
-    let first = snapshots.first().ok_or("the source has no points")?;
-    let databases = selection.databases(&first.manifest)?;
-
     let mut sources = Vec::new();
     for mut snapshot in snapshots {
         selection.narrow(&mut snapshot.manifest);
@@ -135,7 +148,7 @@ fn merge_snapshots(
     outcome.unread_files = sources.iter().map(|source| source.skipped_files).sum();
 
     let mut sender = MergeSender::new(&command.connection, &sources, selection)?;
-    for database in &databases {
+    for database in databases {
         let name = command.name.as_deref().unwrap_or(&database.source.name);
         let target = node.prepare(database, name, outcome.applies)?;
         outcome.statements.extend(target.statements);
@@ -166,7 +179,8 @@ fn warn_of_interruption(applies: bool) {
 }
 
 /// Merges a time range of one table of a backup into a policy that the node has. `stored_name` finds the table in the
-/// backup, and `present_name` on the node. Returns the number of values that were added.
+/// backup, and `present_name` on the node, whose values with versions below `replaces_below` lose. Returns the number of
+/// values that were stored.
 ///
 /// # Errors
 /// When the merge fails. If it has only skipped corrupt files of the backup, the error is a `PartialFailure`.
@@ -176,9 +190,10 @@ pub(crate) fn merge_table(
     stored_name: &TableName,
     present_name: &TableName,
     time: TimeSpan,
+    replaces_below: Option<Version>,
     connection: &Connection,
 ) -> Result<u64, CommandError> {
-    let selection = Selection::of_time(time);
+    let selection = Selection::of_time(time, replaces_below);
     let mut snapshot = Snapshot::of_backup(store, backup);
     let manifest = &mut snapshot.manifest;
     manifest.tables.retain(|table| table.name == *stored_name);
@@ -193,7 +208,7 @@ pub(crate) fn merge_table(
     } = present_name;
     let mut sender = MergeSender::new(connection, &sources, &selection)?;
     let path = merge_path(database, policy, 0, true);
-    sender.points.set_path(path)?;
+    sender.set_path(path)?;
     for table in source.engine.with_schema(|schema| schema.tables(None)) {
         sender.send_table(&source.engine, &table, measurement)?;
     }
@@ -229,6 +244,13 @@ impl<'a> MergeSender<'a> {
         })
     }
 
+    fn set_path(&mut self, mut path: String) -> Result<(), CommandError> {
+        if let Some(Version(version)) = self.selection.replaces_below {
+            path += &format!("&replace_below={version}");
+        }
+        Ok(self.points.set_path(path)?)
+    }
+
     /// Sends the tables of a database's policies to the node's database `name`. Returns the findings by policy.
     fn send_database(
         &mut self,
@@ -240,7 +262,7 @@ impl<'a> MergeSender<'a> {
         let mut findings = BTreeMap::new();
         for policy in &database.policies {
             let path = merge_path(name, &policy.name, policy.duration_ns, applies);
-            self.points.set_path(path)?;
+            self.set_path(path)?;
 
             for OpenSnapshot { engine, .. } in sources {
                 let tables =

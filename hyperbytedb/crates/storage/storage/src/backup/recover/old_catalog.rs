@@ -64,6 +64,7 @@ pub(super) struct OldCatalog {
     last_runs: Vec<LastRun>,
     migration: Option<Migration>,
     tombstones: Vec<(String, Tombstone)>,
+    purged_tombstones: Vec<(String, Tombstone)>,
 }
 
 impl CatalogVisitor for OldCatalog {
@@ -208,6 +209,7 @@ impl OldCatalog {
 
         let corruptions = catalog.corruptions()?;
         self.corrupt = corruptions.into_iter().map(|(path, _)| path).collect();
+        self.purged_tombstones = catalog.purged_tombstones()?;
         Ok(())
     }
 
@@ -292,13 +294,42 @@ impl OldCatalog {
         Ok(())
     }
 
-    /// Adds a tombstone for each table that hides its values up to a version.
-    pub fn hide_tables(&mut self, tables: BTreeMap<TableName, Version>) {
+    /// A sequence number that no tombstone has, and that no file counts as applied.
+    fn next_seq(&self) -> u64 {
         let tombstones = self.tombstones.iter().map(|(_, tombstone)| tombstone.seq);
         let applied = self.files.values().map(|(_, file)| file.clean_seq);
-        let last_seq = tombstones.chain(applied).max().unwrap_or(0);
+        tombstones.chain(applied).max().unwrap_or(0) + 1
+    }
 
-        for (seq, (table, newest)) in (last_seq + 1..).zip(tables) {
+    /// Puts the purged tombstones into force again, because the next start replays the entries that they hide.
+    pub fn reinstate_purged_tombstones(&mut self) {
+        let purged = std::mem::take(&mut self.purged_tombstones);
+        for (seq, (database, tombstone)) in (self.next_seq()..).zip(purged) {
+            if self.may_reinstate(&database, &tombstone) {
+                self.tombstones
+                    .push((database, Tombstone { seq, ..tombstone }));
+            }
+        }
+    }
+
+    fn may_reinstate(&self, stored_name: &str, tombstone: &Tombstone) -> bool {
+        // A later migration has written with lower versions, and has exempted them only from the tombstones in force.
+        let precedes_migration = self
+            .migration
+            .as_ref()
+            .is_some_and(|migration| tombstone.version < migration.opened);
+        let policy = tombstone.policy.as_deref();
+        let has_its_policy = self.databases.iter().any(|database| {
+            database.stored_name() == stored_name
+                && policy.is_none_or(|name| database.policy(Some(name)).is_ok())
+        });
+
+        has_its_policy && !precedes_migration
+    }
+
+    /// Adds a tombstone for each table that hides its values up to a version.
+    pub fn hide_tables(&mut self, tables: BTreeMap<TableName, Version>) {
+        for (seq, (table, newest)) in (self.next_seq()..).zip(tables) {
             // The replay skips the entries of a dropped policy by itself.
             if self.policy(&table).is_none() {
                 continue;

@@ -35,8 +35,8 @@ pub enum RepairError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Obstacle {
     #[error(
-        "the WAL still has its points. To get them back, stop the node and run {}, after which deleted points of any \
-         measurement may return, and Parquet and Iceberg exports need --take-over or a new location",
+        "the WAL still has its points. To get them back, stop the node and run {}, after which Parquet and Iceberg \
+         exports need --take-over or a new location. If the node has orphans, deleted points may return with them",
         recover_command("--from files")
     )]
     CoveredByWal,

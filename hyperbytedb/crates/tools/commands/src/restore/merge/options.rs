@@ -9,12 +9,14 @@ use client::output::{CommandError, shell_quote};
 use points::calendar::rfc3339;
 use points::{TagSet, TimeSpan};
 use storage::backup::{Manifest, ManifestTable};
-use storage::{Database, FileEntry, Policy, shell_flag};
+use storage::{Database, FileEntry, Policy, Version, shell_flag};
 
 use crate::restore::RestoreCommand;
 
 /// A node fills this database by itself, with its statistics.
 const INTERNAL_DATABASE: &str = "_internal";
+/// A source may have thousands of measurements.
+const MAX_LISTED_NAMES: usize = 50;
 
 /// The options of `restore` that only a merge has.
 #[derive(Debug, Clone, Args)]
@@ -65,6 +67,15 @@ pub struct MergeOptions {
     /// With `--merge` from a data directory: read only its `.kept` and `.untrusted` files. Its node may be running
     #[arg(long, requires = "merge", conflicts_with_all = ["manifest", "wal_dir", "meta_dir"])]
     pub set_aside: bool,
+    /// For the merges that `repair` prints: also replace the node's values whose versions are lower than this
+    #[arg(
+        long,
+        value_name = "VERSION",
+        requires = "manifest",
+        requires = "merge",
+        hide = true
+    )]
+    replace_below: Option<u64>,
 }
 
 fn parse_tag(text: &str) -> Result<(String, String), &'static str> {
@@ -131,6 +142,8 @@ pub(super) struct Selection {
     /// The accepted values of each tag key.
     tags: BTreeMap<String, BTreeSet<String>>,
     pub time: TimeSpan,
+    /// The node's values with lower versions lose to those of the source.
+    pub replaces_below: Option<Version>,
 }
 
 impl Selection {
@@ -155,16 +168,18 @@ impl Selection {
             measurement: options.measurement.clone(),
             tags,
             time,
+            replaces_below: options.replace_below.map(Version),
         })
     }
 
-    pub fn of_time(time: TimeSpan) -> Self {
+    pub fn of_time(time: TimeSpan, replaces_below: Option<Version>) -> Self {
         Self {
             database: None,
             policy: None,
             measurement: None,
             tags: BTreeMap::new(),
             time,
+            replaces_below,
         }
     }
 
@@ -187,7 +202,10 @@ impl Selection {
         if let Some(name) = &self.database
             && named.is_empty()
         {
-            let names = manifest.databases.iter().map(|database| &database.name);
+            let names = manifest
+                .databases
+                .iter()
+                .map(|database| database.name.as_str());
             return Err(not_in_source("database", name, names));
         }
 
@@ -195,7 +213,7 @@ impl Selection {
         if let Some(name) = &self.policy
             && !policies.clone().any(|policy| policy.name == *name)
         {
-            let names = policies.map(|policy| &policy.name);
+            let names = policies.map(|policy| policy.name.as_str());
             return Err(not_in_source("retention policy", name, names));
         }
 
@@ -204,6 +222,39 @@ impl Selection {
             .map(|database| self.select_policies(database, manifest))
             .filter(|selected| !selected.policies.is_empty());
         Ok(selected.collect())
+    }
+
+    /// Fails if no manifest has the measurement that an option names, in the selected databases and policies.
+    pub fn check_measurement<'a>(
+        &self,
+        manifests: impl IntoIterator<Item = &'a Manifest>,
+    ) -> Result<(), CommandError> {
+        let Some(name) = &self.measurement else {
+            return Ok(());
+        };
+
+        let names: BTreeSet<&str> = manifests
+            .into_iter()
+            .flat_map(|manifest| self.measurements(manifest))
+            .collect();
+        if names.contains(name.as_str()) {
+            return Ok(());
+        }
+        Err(not_in_source("measurement", name, names.into_iter()))
+    }
+
+    fn measurements<'a>(&self, manifest: &'a Manifest) -> Vec<&'a str> {
+        let mut names = Vec::new();
+        for database in manifest.databases.iter().filter(|it| self.has_database(it)) {
+            let tables = manifest.tables.iter().filter(|table| {
+                table.name.database == database.stored_name()
+                    && is_selected(self.policy.as_deref(), &table.name.policy)
+            });
+            names.extend(
+                tables.map(|table| database.measurement_names.current(&table.name.measurement)),
+            );
+        }
+        names
     }
 
     /// Whoever asks for a measurement, a tag or a time does not want other policies to be created.
@@ -277,12 +328,13 @@ fn is_selected(option: Option<&str>, name: &str) -> bool {
     option.is_none_or(|selected| selected == name)
 }
 
-fn not_in_source<'a>(
-    kind: &str,
-    name: &str,
-    names: impl Iterator<Item = &'a String>,
-) -> CommandError {
-    let names: BTreeSet<&String> = names.collect();
-    let names = Vec::from_iter(names);
-    format!("the source has no {kind} {name:?}: choose one of {names:?}").into()
+fn not_in_source<'a>(kind: &str, name: &str, names: impl Iterator<Item = &'a str>) -> CommandError {
+    let names: BTreeSet<&str> = names.collect();
+    let listed: Vec<&str> = names.iter().copied().take(MAX_LISTED_NAMES).collect();
+    let choice = match names.len() - listed.len() {
+        0 if listed.is_empty() => ", and no other either".to_string(),
+        0 => format!(": choose one of {listed:?}"),
+        more => format!(": choose one of {listed:?} and {more} more"),
+    };
+    format!("the source has no {kind} {name:?}{choice}").into()
 }

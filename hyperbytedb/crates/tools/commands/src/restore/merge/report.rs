@@ -165,7 +165,7 @@ impl MergeOutcome {
         if !self.applies && missing > 0 {
             remarks.push(format!(
                 "{} would return, and nothing has changed yet. The list includes points that were deleted on purpose, \
-                 so check it, and narrow it with --measurement, --tag, --start or --end. Then repeat the command with --apply",
+                 and those that a correction has removed or renamed. So check it, and narrow it with --measurement, --tag, --start or --end. Then repeat the command with --apply",
                 format_count(missing, "value")
             ));
         }

@@ -1,7 +1,7 @@
 //! Opens the selected files of a source as an engine, and leaves out those that are corrupt or missing.
 
 use std::collections::{BTreeMap, HashSet};
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -10,7 +10,6 @@ use client::output::{CommandError, format_count, format_time, warn};
 use client::progress::ProgressDisplay;
 use file_store::StoreError;
 use points::TimeSpan;
-use rustix::io::Errno;
 use storage::backup::{self, Manifest, verify_copy};
 use storage::{Engine, EngineConfig, FileEntry, StorageError, Table, split_into_slices};
 use tempfile::TempDir;
@@ -130,12 +129,8 @@ impl<'a> Snapshot<'a> {
             return Ok(Some("it is missing".to_string()));
         }
 
-        match verify_copy(directory, file) {
-            Err(_) if has_bad_sector(&destination) => {
-                Ok(Some("the disk cannot read it".to_string()))
-            }
-            verdict => verdict.map_err(|error| format!("{}: {error}", self.locate(file)).into()),
-        }
+        verify_copy(directory, file)
+            .map_err(|error| format!("{}: {error}", self.locate(file)).into())
     }
 
     /// Where the owner finds a file.
@@ -279,10 +274,4 @@ fn scratch_error(path: &Path, error: &io::Error) -> CommandError {
         path.display()
     )
     .into()
-}
-
-fn has_bad_sector(path: &Path) -> bool {
-    File::open(path)
-        .and_then(|mut file| io::copy(&mut file, &mut io::sink()))
-        .is_err_and(|error| Errno::from_io_error(&error) == Some(Errno::IO))
 }
