@@ -71,6 +71,11 @@ impl Times {
     }
 }
 
+/// Without compactions, nothing but the export looks at the clock or changes the files.
+fn quiet_sandbox() -> Sandbox {
+    Sandbox::new().with("compaction", "enabled", "false")
+}
+
 fn rows(times: &[i64]) -> serde_json::Value {
     times
         .iter()
@@ -80,7 +85,7 @@ fn rows(times: &[i64]) -> serde_json::Value {
 
 #[test]
 fn deletes_reach_a_parquet_export_after_the_clock_was_far_ahead() {
-    let mut sandbox = Sandbox::new();
+    let mut sandbox = quiet_sandbox();
     let clock = FakeClock::install(&mut sandbox);
     let fixture = ExportedNode::start_in(sandbox);
 
@@ -92,7 +97,7 @@ fn deletes_reach_a_parquet_export_after_the_clock_was_far_ahead() {
 
 #[test]
 fn deletes_reach_an_iceberg_table_after_the_clock_was_far_ahead() {
-    let mut sandbox = Sandbox::new();
+    let mut sandbox = quiet_sandbox();
     let clock = FakeClock::install(&mut sandbox);
     let fixture = IcebergFixture::start_in(sandbox);
 
