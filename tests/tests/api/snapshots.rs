@@ -228,3 +228,34 @@ fn export_goes_on_after_writes_and_deletes_and_has_one_state_of_each_measurement
         assert_eq!(rest.split_once('\n').unwrap().1, expected, "{changes:?}");
     }
 }
+
+#[test]
+fn day_of_a_parquet_export_has_unflushed_points_only_if_its_files_alone_are_no_state() {
+    let sandbox = Sandbox::new().with("compaction", "enabled", "false");
+    let node = sandbox.start();
+    node.client()
+        .run("CREATE DATABASE db; CREATE DATABASE other");
+    node.client()
+        .write("db", "m,host=flushed v=1 1\nm,host=spare v=1 1");
+    node.client().flush();
+
+    // With these points in another database, a delete asks for no flush.
+    node.client().write("other", "m v=1 1");
+    node.client().write("db", "m,host=unflushed v=2 2");
+    let has_unflushed_point = || {
+        let target =
+            "/api/v1/export?db=db&rp=autogen&measurement=m&format=parquet&partitioned=true";
+        let reply = node.client().get(target);
+        assert_eq!(reply.status, 200);
+        // The statistics in the footer have the highest value of each column.
+        reply.text().contains("unflushed")
+    };
+
+    assert!(!has_unflushed_point());
+    assert!(
+        node.client()
+            .rows("db", "DELETE FROM m WHERE host = 'flushed'")
+            .is_empty()
+    );
+    assert!(has_unflushed_point());
+}

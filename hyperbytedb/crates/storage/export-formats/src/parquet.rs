@@ -62,9 +62,14 @@ pub fn write_parquet(
         engine.flush()?;
     }
 
-    // The columns are listed after the snapshot, so that they have room for all its values.
     let started = Instant::now();
-    let snapshot = engine.snapshot_of(&table, time)?;
+    let mut snapshot = engine.snapshot_of(&table, time)?;
+    if context == FileContext::Partitioned {
+        // The fingerprint of a day covers only its files. It would not change if a point in memory were deleted again.
+        snapshot.rewind_to_flush();
+    }
+
+    // The columns are listed after the snapshot, so that they have room for all its values.
     let columns = FileColumns::new(
         snapshot.tag_keys().into_iter().collect(),
         table.fields(),

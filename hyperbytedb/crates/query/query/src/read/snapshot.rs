@@ -9,11 +9,13 @@ use storage::{Engine, TableName, TableSnapshot};
 use crate::error::QueryError;
 use crate::scan_budget::ScanBudget;
 
+/// Has `None` for a table that did not exist.
+type SnapshotsByName = BTreeMap<TableName, Option<Arc<TableSnapshot>>>;
+
 /// The snapshots of some tables. Each is taken when it is first needed, and clones share them.
 #[derive(Clone, Default)]
 pub struct Snapshot {
-    /// `None` for a table that did not exist.
-    tables: Arc<Mutex<BTreeMap<TableName, Option<Arc<TableSnapshot>>>>>,
+    tables: Arc<Mutex<SnapshotsByName>>,
     /// Set if no other tables exist for its readers.
     is_closed: bool,
 }

@@ -42,6 +42,20 @@ impl TableSnapshot {
         self.whole.within(time)
     }
 
+    /// Goes back to the state after the last flush, unless a delete or a correction has hidden values of the files. The
+    /// files would then lack the old values of a correction, and its new ones too.
+    pub fn rewind_to_flush(&mut self) {
+        let view = &mut self.whole;
+        let has_hidden_values = view.tombstones.iter().any(|tombstone| {
+            view.files
+                .iter()
+                .any(|file| tombstone.applies_to_file(file))
+        });
+        if !has_hidden_values {
+            view.runs.clear();
+        }
+    }
+
     /// Returns true if a field of the table has been dropped, or given another type, between `start` and now. Fields that a
     /// reader has looked up in that time may not be those of the snapshot, whose values it would then read as nulls.
     #[must_use]
