@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use arrow_array::Array;
@@ -37,6 +37,7 @@ use self::held_reads::HeldRead;
 use crate::change_helpers::{ApplyChanges, DeleteRequest};
 use crate::common::{
     ManualMonotonicClock, ManualWallClock, Value, batch, block_on, manual_clock, series_label,
+    wait_until,
 };
 
 const HOUR: i64 = 3_600_000_000_000;
@@ -296,6 +297,8 @@ struct ModelFaults {
     effects_left: AtomicI64,
     /// A callback that runs after the given number of file operations.
     interruption: Mutex<Option<(i64, Interruption)>>,
+    /// Set while that callback runs. A background thread may be the one that runs it.
+    is_interrupted: AtomicBool,
     violated_invariant: Option<Invariant>,
 }
 
@@ -317,10 +320,12 @@ impl FaultInjector for ModelFaults {
                     *remaining -= 1;
                     *remaining < 0
                 });
+                self.is_interrupted.fetch_or(is_due, Ordering::SeqCst);
                 interruption.take_if(|_| is_due)
             };
             if let Some((_, callback)) = due {
                 callback();
+                self.is_interrupted.store(false, Ordering::SeqCst);
             }
         }
         Ok(())
@@ -481,6 +486,7 @@ impl<'a> ModelRun<'a> {
             faults: Arc::new(ModelFaults {
                 effects_left: AtomicI64::new(i64::MAX),
                 interruption: Mutex::new(None),
+                is_interrupted: AtomicBool::new(false),
                 violated_invariant,
             }),
             clock: manual_clock(NOON),
@@ -637,8 +643,11 @@ impl<'a> ModelRun<'a> {
                 }
             }
         }
-        // The interruption may not have happened.
+        // The interruption may not have happened, or may not have ended.
         *self.faults.interruption.lock() = None;
+        wait_until("the interruption has ended", || {
+            !self.faults.is_interrupted.load(Ordering::SeqCst)
+        });
 
         if self.flushes == Flushes::Postponed {
             self.engine().flush_if_due().map_err(to_message)?;
