@@ -194,6 +194,8 @@ test('a new alert ignores the whole row of state tags if its measurement has one
   deepEqual(preset('ntpq', ['state_prefix']), ['refid', 'state_prefix', 'stratum'])
   deepEqual(preset('ipmi_sensor', ['unit']), ['status_code', 'status_desc', 'unit'])
   deepEqual(preset('mongodb', ['node_type']), ['node_type'])
+  deepEqual(preset('mongodb_db_stats', ['db_name', 'node_type']), ['node_type'])
+  deepEqual(preset('internal_gostats', ['go_version']), ['go_version'])
   deepEqual(preset('air', ['result', 'a.b']), [])
   deepEqual(preset('redis_keyspace', ['replication_role']), ['replication_role', 'state'])
   deepEqual(preset('redis_sentinel_masters', ['state']), [])

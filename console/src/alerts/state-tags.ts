@@ -2,15 +2,15 @@
  * The tags in which Telegraf stores a state or a version. A change of one begins a new series, and the old series never
  * gets another point, so an alert must ignore them.
  *
- * The rows follow the READMEs of Telegraf's inputs, and the source of `upsd`. Some tags only look like states, and tell
- * simultaneous series apart: `condition` of Kubernetes, `state` of `ceph_pgmap_state`, `severity` of `syslog`, and `code`
- * of Prometheus' counters. They must not be added.
+ * The rows follow the READMEs of Telegraf's inputs, and the source of `internal`, `mongodb` and `upsd`. Some tags only look
+ * like states, and tell simultaneous series apart: `condition` of Kubernetes, `state` of `ceph_pgmap_state`, `severity` of
+ * `syslog`, and `code` of Prometheus' counters. They must not be added.
  */
 const ROWS: [measurements: RegExp, tags: string][] = [
   [/^activemq_subscribers$/, 'active'],
   [/^apcupsd$/, 'status'],
   [/^aurora$/, 'role'],
-  [/^(beanstalkd_overview|internal_(?!agent$).*|uwsgi_overview)$/, 'version'],
+  [/^(beanstalkd_overview|internal_(?!agent$|gostats$).*|uwsgi_overview)$/, 'version'],
   [/^(beat|beat_.*)$/, 'beat_version'],
   [/^chrony$/, 'leap_status reference_id stratum'],
   [/^consul_health_checks$/, 'status'],
@@ -24,6 +24,7 @@ const ROWS: [measurements: RegExp, tags: string][] = [
   [/^http_response$/, 'result status_code'],
   [/^(icinga2_hosts|icinga2_services)$/, 'state'],
   [/^internal_agent$/, 'go_version version'],
+  [/^internal_gostats$/, 'go_version'],
   [/^internet_speed$/, 'server_id source'],
   [/^ipmi_sensor$/, 'status_code status_desc unit'],
   [/^jenkins_job$/, 'result'],
@@ -35,7 +36,7 @@ const ROWS: [measurements: RegExp, tags: string][] = [
   [/^kubernetes_pod_container$/, 'phase readiness state status'],
   [/^logstash_.*$/, 'node_version'],
   [/^mdstat$/, 'ActivityState Devices'],
-  [/^mongodb$/, 'node_type'],
+  [/^mongodb(_.*)?$/, 'node_type'],
   [/^monit_.*$/, 'monitoring_mode monitoring_status pending_action status version'],
   [/^net_response$/, 'result'],
   [/^nsq_.*$/, 'server_version'],
