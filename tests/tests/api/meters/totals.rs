@@ -113,6 +113,43 @@ fn totals_keep_one_type_if_the_meter_changes_from_integers_to_floats() {
 }
 
 #[test]
+fn query_takes_over_the_integers_that_a_client_has_stored_and_loses_no_later_fraction() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    create_database(client, "INF");
+    write(client, &[("m v=10i", 1), ("m v=13i", 2)]);
+    let totals = "SELECT increase(v) INTO archive.used FROM m";
+    let _stored = client.query(
+        "db",
+        &format!("{totals} WHERE time >= {MONDAY} AND time < {MONDAY} + 1d GROUP BY time(1d)"),
+    );
+    write(client, &[("m v=15i", 3)]);
+    let stored_types = || client.rows("db", "SHOW FIELD KEYS FROM archive.used");
+
+    let create =
+        format!("CREATE CONTINUOUS QUERY q ON db BACKFILL BEGIN {totals} GROUP BY time(1d) END");
+    assert_eq!(
+        backfill(client, &create),
+        [(json!("finished"), Value::Null)]
+    );
+    assert_eq!(values(client, "SELECT * FROM archive.used"), json!([[5]]));
+    assert_eq!(json!(stored_types()), json!([["increase", "integer"]]));
+
+    write(client, &[("m v=19.5", 30)]);
+    let outcomes = backfill(client, "BACKFILL CONTINUOUS QUERY q ON db");
+    assert_eq!(outcomes, [(json!("finished"), Value::Null)]);
+    assert_eq!(
+        values(client, "SELECT * FROM archive.used"),
+        json!([[5], [4.5]])
+    );
+    assert_eq!(
+        values(client, "SELECT sum(increase) FROM archive.used"),
+        json!([[9.5]])
+    );
+}
+
+#[test]
 fn advice_to_replace_kept_totals_spares_those_whose_readings_have_expired() {
     let sandbox = sandbox();
     let node = sandbox.start();

@@ -26,6 +26,7 @@ use crate::table::watch::WriteWatch;
 mod accessors;
 pub mod column_list;
 pub mod columns;
+pub(crate) mod early_purge;
 pub mod overlaps;
 pub mod read_types;
 pub mod removals;
@@ -67,6 +68,7 @@ pub(crate) struct TableInner {
     pub files: Vec<Arc<FileHandle>>,
     pub tombstones: Tombstones,
     pub removals: Removals,
+    pub early_purges: early_purge::EarlyPurges,
     /// The columns have changed since the catalog recorded them.
     pub schema_changed: bool,
     /// Watches that record which series are written to while a search for empty series is running.

@@ -1,5 +1,6 @@
 //! `SELECT … INTO`: writes the rows of a result as points.
 
+mod integer_totals;
 mod namesakes;
 mod pending;
 mod rows;
@@ -19,6 +20,7 @@ use query::output::{SeriesChunk, SeriesKey, StatementOutput};
 use query::slices::{SliceLimit, Sliceable};
 use tokio::runtime::Handle;
 
+use self::integer_totals::adopt_integer_types;
 use self::pending::PendingPoints;
 use self::rows::ResultPoints;
 use super::service::QueryService;
@@ -105,9 +107,13 @@ impl<'a> IntoWriter<'a> {
             None => &context.database,
         };
 
+        let stores_totals = self.permit.is_none() && select.following_feature().is_some();
         self.destination.get_or_insert_with(|| {
             let pin = service.engine.with_schema(|schema| schema.pin(database));
-            WriteDestination::pinned(pin, target.retention_policy.clone())
+            let mut destination = WriteDestination::pinned(pin, target.retention_policy.clone());
+            // A total with a fraction must not be lost because the earlier totals are integers.
+            destination.options.floats_join_integers = stores_totals;
+            destination
         });
         let target_group_ns = service.engine.with_schema(|schema| {
             let policy = schema
@@ -183,7 +189,7 @@ impl<'a> IntoWriter<'a> {
     }
 
     fn write(&mut self) -> Result<(), QueryError> {
-        let batch = std::mem::take(&mut self.pending).into_batch();
+        let mut batch = std::mem::take(&mut self.pending).into_batch();
         let rows = batch.rows();
         if rows == 0 {
             return Ok(());
@@ -191,6 +197,13 @@ impl<'a> IntoWriter<'a> {
         let Some(destination) = self.destination.clone() else {
             return Ok(());
         };
+        if destination.options.floats_join_integers {
+            self.service.engine.with_schema(|schema| {
+                let policy = destination.policy.as_deref();
+                adopt_integer_types(&mut batch, schema, &destination.database, policy);
+            });
+        }
+
         // The permit was already checked against the pinned database.
         let write = self
             .service

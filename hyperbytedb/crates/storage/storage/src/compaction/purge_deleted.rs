@@ -9,6 +9,7 @@ use crate::files::{FileHandle, TimeSlot};
 use crate::read::file_tombstones::has_deleted_points;
 use crate::state::EngineState;
 use crate::table::Table;
+use crate::table::early_purge::is_small;
 use crate::table::tombstone::DatabaseTombstone;
 
 /// The delay after the last delete before files are checked, in milliseconds. Deletes tend to come in bursts.
@@ -25,7 +26,7 @@ pub(crate) enum PurgeAction {
 }
 
 /// Finds the next file in which a delete may hide points. Returns `None` if there is none, or if the last delete is too
-/// recent, unless the file may keep a deleted type alive.
+/// recent, unless the file is small and its table has an early purge.
 ///
 /// # Errors
 /// When a file is missing or corrupt.
@@ -60,11 +61,21 @@ pub(crate) fn next_action(
             let tombstones = tombstones.filter(|tombstone| tombstone.applies_to_file(file));
             tombstones.cloned().collect()
         };
-        let readable = inner.files.iter();
-        let mut readable = readable.filter(|file| !corrupt_paths.contains(&file.path));
+        let early_seq = inner.early_purge_seq(now_ms);
+        let is_due_early = |file: &FileHandle, tombstones: &[Arc<DatabaseTombstone>]| {
+            is_small(file)
+                && tombstones
+                    .iter()
+                    .any(|tombstone| Some(tombstone.tombstone.seq) <= early_seq)
+        };
+
+        let mut readable = inner
+            .files
+            .iter()
+            .filter(|file| !corrupt_paths.contains(&file.path));
         let candidate = readable.find_map(|file| {
             let tombstones = tombstones_for(file);
-            (is_due(file, &tombstones) || inner.may_keep_deleted_type(file))
+            (is_due(file, &tombstones) || is_due_early(file, &tombstones))
                 .then(|| (file.clone(), tombstones))
         });
         let Some((file, tombstones)) = candidate else {

@@ -2,6 +2,8 @@
 //! table.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use crate::compaction::CompactionLimits;
 use crate::compaction::picker::{self, CompactionJob, FileInfo};
@@ -23,6 +25,8 @@ const URGENT_EXCESS_FILES: u64 = 64;
 const SERIES_BYTES: usize = 32;
 /// The number of compactions of one table before the next table has its turn.
 const MAX_JOBS_PER_TURN: usize = 32;
+/// How often the tables are checked while a small file waits for its purge.
+const PURGE_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Compacts files until the engine stops.
 pub(crate) fn compaction_loop(state: &EngineState) {
@@ -30,9 +34,27 @@ pub(crate) fn compaction_loop(state: &EngineState) {
     while !signal.is_stopped() {
         let generation = signal.generation();
         if !run_due_compactions(state) {
-            signal.wait(generation, state.config.compaction.interval);
+            signal.wait(generation, idle_time(state));
         }
     }
+}
+
+/// How long a worker that has found nothing to do may sleep.
+fn idle_time(state: &EngineState) -> Duration {
+    // This comes first, so that a delete which the search below misses wakes the worker.
+    let polls = &state.compaction.polls_for_purges;
+    polls.store(false, Ordering::SeqCst);
+
+    let interval = state.config.compaction.interval;
+    let tables = state.tables();
+    if !tables
+        .iter()
+        .any(|table| table.read().has_deletes_in_small_file())
+    {
+        return interval;
+    }
+    polls.store(true, Ordering::SeqCst);
+    interval.min(PURGE_POLL_INTERVAL)
 }
 
 /// Compacts files of each table that has a compaction due; returns true if there was one.

@@ -296,9 +296,7 @@ fn run_new_cleanup(
     if has_fully_deleted_file(tables) {
         state.retention.signal.notify();
     }
-    if has_file_with_deleted_type(tables) {
-        state.compaction.signal.notify();
-    }
+    announce_purge(state, tables);
 }
 
 /// The tombstones of a correction's step may be thousands, so each table is searched once for all of them.
@@ -325,19 +323,18 @@ fn clean_up_after_removal(
         }
     }
 
-    if has_file_with_deleted_type(tables) {
-        state.compaction.signal.notify();
-    }
+    announce_purge(state, tables);
 }
 
-fn has_file_with_deleted_type(tables: &[WatchedTable]) -> bool {
-    tables.iter().any(|(table, _)| {
-        let inner = table.read();
-        inner
-            .files
+/// Wakes the compaction worker if it would otherwise sleep past an early purge.
+fn announce_purge(state: &EngineState, tables: &[WatchedTable]) {
+    if !state.compaction.polls_for_purges.load(Ordering::SeqCst)
+        && tables
             .iter()
-            .any(|file| inner.may_keep_deleted_type(file))
-    })
+            .any(|(table, _)| table.read().has_deletes_in_small_file())
+    {
+        state.compaction.signal.notify();
+    }
 }
 
 /// Returns true if any of the tables has a file whose points are all deleted.

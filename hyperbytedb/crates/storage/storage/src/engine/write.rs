@@ -41,6 +41,8 @@ pub struct WriteOptions {
     pub old_names: OldNamePolicy,
     /// Stores integers as floats in float fields, regardless of the configuration.
     pub widen_integers: bool,
+    /// Stores floats although their shard group has only integers of the field, which is then read as floats.
+    pub floats_join_integers: bool,
     /// The fields that may get floats in other batches of the same write. They count as float fields already, so that
     /// whether an integer is widened does not depend on where a batch ends.
     pub expected_floats: Option<Arc<FloatFields>>,
@@ -134,6 +136,7 @@ impl Engine {
             target.use_reserved_version(reserved)?;
         }
         target.widen_integers |= options.widen_integers;
+        target.floats_join_integers = options.floats_join_integers;
         target.expected_floats = options.expected_floats;
         if options.ignores_write_window {
             target.policy.past_limit_ns = 0;

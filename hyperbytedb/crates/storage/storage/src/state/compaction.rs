@@ -21,6 +21,8 @@ const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(60), Duration::
 #[derive(Default)]
 pub(crate) struct CompactionState {
     pub signal: WorkerSignal,
+    /// True while a worker wakes often, because a small file waits for its purge.
+    pub polls_for_purges: AtomicBool,
     has_inode_shortage: AtomicBool,
     active: Mutex<ActiveCompactions>,
     released: Condvar,

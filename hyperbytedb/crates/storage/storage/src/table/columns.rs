@@ -21,9 +21,6 @@ use crate::table::tombstone::DatabaseTombstone;
 /// Up to this many columns are sought in a file one by one. That is quicker than to hash the names of all of its columns.
 const MAX_SOUGHT_COLUMNS: usize = 8;
 
-/// A file up to this size is rewritten at once if a delete may have removed a type from it.
-const MAX_URGENT_PURGE_BYTES: u64 = 1 << 20;
-
 /// The fields of a table that a listing is about.
 #[derive(Debug, Clone, Copy)]
 pub enum FieldSelection<'a> {
@@ -305,15 +302,6 @@ impl TableInner {
         };
         self.columns_by_field.len() < self.columns.len()
             && self.columns_by_field.iter().any(changes)
-    }
-
-    /// Returns true for a small file whose deleted values may be the last of a wrong type. Until the file is rewritten,
-    /// they refuse the correct points of their sensor, and hide its history.
-    #[must_use]
-    pub(crate) fn may_keep_deleted_type(&self, file: &FileHandle) -> bool {
-        file.bytes <= MAX_URGENT_PURGE_BYTES
-            && self.has_deletes_in(file)
-            && self.has_changing_types()
     }
 
     /// The additional types of multi-type fields: all but the type in which each is read.

@@ -2,7 +2,8 @@
 //!
 //! **Only values have a type. A point is refused only if its shard group has values of the field, and none of its type.**
 //! So a column without values refuses nothing, a refused point sets no type, and a group with several types takes each
-//! of them. A declared type comes before this rule, and `widen_integers` lets integers pass as floats.
+//! of them. A declared type comes before this rule, and `widen_integers` lets integers pass as floats. The totals of a
+//! continuous query are the other exception: their floats may join integers.
 //!
 //! Until the first values of a group are visible, a [`TypeClaim`] stands for them. A write whose fields have never had
 //! another type is not checked and claims nothing. If it races with another type, the group has both, as it may after a
@@ -25,6 +26,8 @@ pub(super) struct TypeRules<'a> {
     pub shard_duration_ns: i64,
     /// Whether to store integers as floats if the field already has float values.
     pub widen_integers: bool,
+    /// Whether to store floats although their shard group has only integers of the field.
+    pub floats_join_integers: bool,
     /// The fields that get floats in other batches of the same write.
     pub expected_floats: Option<&'a BTreeSet<String>>,
 }
@@ -213,6 +216,9 @@ impl TypeRules<'_> {
         match existing.first() {
             None if has_floats && widens_to(FieldType::Float) => Ok(FieldType::Float),
             Some(&first) if widens_to(first) => Ok(first),
+            Some(&first) if self.floats_join_integers && is_widening(first, incoming) => {
+                Ok(incoming)
+            }
             Some(&first) if !existing.contains(&incoming) => Err(first),
             _ => Ok(incoming),
         }
@@ -240,6 +246,7 @@ impl TypeCheck<'_> {
 
             if let Err(conflict) = outcome {
                 keep[row] = false;
+                self.inner.early_purges.record_refused_type();
                 self.take_back(&accepted, group);
                 let reason = || self.describe(&conflict, &table.measurement);
                 rejected.add(RejectionKind::TypeConflict, reason, 1);
@@ -295,8 +302,12 @@ impl TypeCheck<'_> {
             }
         });
 
-        let stored_type = self
-            .rules
+        // A declared type would cut the fraction off.
+        let rules = TypeRules {
+            floats_join_integers: self.rules.floats_join_integers && field.declared.is_none(),
+            ..self.rules
+        };
+        let stored_type = rules
             .stored_type(incoming, types.existing(), field.has_floats)
             .map_err(|existing| Conflict {
                 field: index,

@@ -1,16 +1,22 @@
 //! A type stops counting when its last value is deleted: at once in memory, and after a prompt rewrite in a small file.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
+use std::path::Path;
 
 use points::FieldType;
-use storage::{Engine, FieldSelection, SeriesPredicate, TimeSpan, WriteOrigin, WriteRequest};
+use storage::{
+    Engine, EngineConfig, FieldSelection, SeriesPredicate, TimeSpan, WriteOrigin, WriteRequest,
+};
 use test_support::random::{SeededRng, seed};
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
-    Value, batch, block_on, delete, float, host_predicate, open, table, wait_until, write,
+    ManualClocks, Value, batch, block_on, delete, float, host_predicate, open, table, wait_until,
+    write,
 };
 
+const SECOND: i64 = 1_000_000_000;
 const DAY: i64 = 86_400_000_000_000;
 const FIRST_MONDAY: i64 = 4 * DAY;
 const SECOND_MONDAY: i64 = 11 * DAY;
@@ -68,22 +74,94 @@ fn deleting_a_point_of_the_wrong_type_by_its_tag_shows_the_history_and_unblocks_
     assert_eq!(engine.positions().flushed, flushed);
 }
 
-#[test]
-fn deleting_a_flushed_point_of_the_wrong_type_unblocks_the_sensor_while_the_clock_stands_still() {
-    let directory = tempfile::tempdir().unwrap();
-    let engine = open(directory.path(), |config| config.compaction.enabled = true);
-    let open_door = || Value::Text("open".into());
-    assert!(is_accepted(&engine, "door", FIRST_MONDAY, open_door()));
-    assert!(is_accepted(&engine, "door", SECOND_MONDAY, float(1.0)));
+/// An engine with a small file, in which each of 100 hosts has a point.
+fn open_with_small_file(directory: &Path, is_compacting: bool) -> (Engine, ManualClocks) {
+    let clocks = ManualClocks::new(1_700_000_000 * SECOND);
+    let mut config = EngineConfig::in_directory(directory);
+    config.compaction.enabled = is_compacting;
+    let engine = Engine::open_with(config, clocks.environment()).unwrap();
+    engine.create_database("db", None).unwrap();
+
+    for host in 0..100 {
+        let fields = [("other", float(1.0))];
+        write(
+            &engine,
+            batch("m", &[(&host.to_string(), SECOND_MONDAY, &fields)]),
+        );
+    }
+    assert!(is_accepted(
+        &engine,
+        "new",
+        SECOND_MONDAY,
+        Value::Text("unavailable".into())
+    ));
     engine.flush().unwrap();
+    (engine, clocks)
+}
 
-    let moment = TimeSpan::new(SECOND_MONDAY, SECOND_MONDAY);
-    delete(&engine, "m", &host_predicate("door"), moment).unwrap();
+fn delete_host(engine: &Engine, host: &str) {
+    delete(engine, "m", &host_predicate(host), TimeSpan::ALL).unwrap();
+}
 
-    wait_until("the history is visible", || {
-        read_type(&engine) == Some(FieldType::String)
-    });
-    assert!(is_accepted(&engine, "door", SECOND_MONDAY + 1, open_door()));
+fn file_ids(engine: &Engine) -> Vec<u64> {
+    let table = engine.with_schema(|schema| schema.table(&table("m")).cloned());
+    table.unwrap().files().iter().map(|file| file.id).collect()
+}
+
+/// Deletes hosts with a pause after each, and returns how often the table's files have changed.
+fn count_rewrites(
+    engine: &Engine,
+    clocks: &ManualClocks,
+    hosts: Range<u32>,
+    pause_s: i64,
+) -> usize {
+    let is_rewritten = |host: &u32| {
+        let before = file_ids(engine);
+        delete_host(engine, &host.to_string());
+        clocks.advance(pause_s * SECOND);
+        engine.run_due_compactions();
+        file_ids(engine) != before
+    };
+    hosts.filter(is_rewritten).count()
+}
+
+#[test]
+fn deleting_the_only_value_of_a_field_from_a_file_frees_its_type_long_before_the_ordinary_purge() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, clocks) = open_with_small_file(directory.path(), true);
+    let before = file_ids(&engine);
+
+    delete_host(&engine, "new");
+    clocks.advance(31 * SECOND);
+
+    wait_until("the file is rewritten", || file_ids(&engine) != before);
+    assert!(is_accepted(&engine, "new", SECOND_MONDAY + 1, float(48.5)));
+}
+
+#[test]
+fn burst_of_deletes_rewrites_a_small_file_once_although_a_field_has_two_types() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, clocks) = open_with_small_file(directory.path(), false);
+    assert!(is_accepted(&engine, "new", FIRST_MONDAY, float(1.0)));
+    engine.flush().unwrap();
+    engine.compact(None).unwrap();
+
+    assert_eq!(count_rewrites(&engine, &clocks, 0..30, 1), 0);
+    assert_eq!(count_rewrites(&engine, &clocks, 30..31, 31), 1);
+}
+
+#[test]
+fn delete_in_every_minute_rewrites_a_small_file_once_until_a_point_is_refused_for_its_type() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, clocks) = open_with_small_file(directory.path(), false);
+
+    assert_eq!(count_rewrites(&engine, &clocks, 0..50, 60), 1);
+
+    assert!(!is_accepted(&engine, "new", SECOND_MONDAY + 1, float(48.5)));
+    delete_host(&engine, "new");
+    clocks.advance(31 * SECOND);
+    engine.run_due_compactions();
+    assert!(is_accepted(&engine, "new", SECOND_MONDAY + 1, float(48.5)));
 }
 
 #[test]
