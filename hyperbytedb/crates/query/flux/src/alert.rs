@@ -2,6 +2,7 @@
 //! `functions::alert` connects them to these modules:
 //!
 //! - `observation` reduces the points that a run has read to one verdict for each subject.
+//! - `missed_spell` finds the spells that earlier runs could not see.
 //! - `state` is the state machine, a pure function of those verdicts, the previous state and the time.
 //! - `message` words the changes, and `subject_label` names the series in it.
 //! - `snapshot` stores the state as points, and loads it again.
@@ -10,6 +11,7 @@
 //! staying silent.
 
 pub(crate) mod message;
+pub(crate) mod missed_spell;
 pub(crate) mod observation;
 pub(crate) mod snapshot;
 pub(crate) mod state;

@@ -235,6 +235,8 @@ pub struct RunningTask {
     pub alert_sequence: i64,
     /// True if the clock was set back after the alert's last run. With an offset, the time of its state does not show that.
     pub is_rewound: bool,
+    /// The `now()` of the alert's first run that may have lacked points which have arrived since.
+    pub look_back_from_ns: Option<i64>,
     /// What [`Plan::send_notice`](crate::Plan::send_notice) tells the alert's receiver, after the name of the task.
     pub notice: Option<String>,
 }
@@ -245,7 +247,7 @@ pub struct RequestTally {
     pub attempted: u64,
     /// Those that have left the node.
     pub sent: u64,
-    /// Those that were answered with a 2xx status.
+    /// Those that were answered with a 2xx status, or with the 302 or 303 of a receiver that has done its work.
     pub delivered: u64,
 }
 

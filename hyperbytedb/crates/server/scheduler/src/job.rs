@@ -69,10 +69,10 @@ pub struct PlanningRound<'a> {
     pub ready_ns: i64,
     /// The points that other nodes had acknowledged by this time have arrived. `now_ns` on a standalone node.
     pub replicated_ns: i64,
-    /// When the node started.
+    /// When the node started, by what its clock shows now. The clock may have been corrected since.
     pub started_ns: i64,
-    /// The time of the node's first round, which in a cluster follows its election.
-    pub first_round_ns: i64,
+    /// The monotonic time since the node's first round, which in a cluster follows its election.
+    pub since_first_round: Duration,
     /// [`SchedulerSettings::catch_up_max`] in nanoseconds.
     pub catch_up_ns: i64,
 }

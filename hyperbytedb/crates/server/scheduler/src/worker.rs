@@ -49,8 +49,7 @@ pub struct Scheduler<J: Job> {
     /// How overdue the oldest run was at the last planning; `None` unless this node was the leader then.
     lag_ns: Option<u64>,
     started: Instant,
-    started_ns: i64,
-    first_round_ns: Option<i64>,
+    first_round: Option<Instant>,
 }
 
 impl<J: Job> Scheduler<J> {
@@ -58,8 +57,7 @@ impl<J: Job> Scheduler<J> {
         context.late_points.register(J::NAME);
         Self {
             started: Instant::now(),
-            started_ns: context.engine.now_ns(),
-            first_round_ns: None,
+            first_round: None,
             context,
             jobs,
             planned: VecDeque::new(),
@@ -146,6 +144,7 @@ impl<J: Job> Scheduler<J> {
         jobs.reload(engine);
         jobs.refresh(context, self.started.elapsed());
 
+        let uptime = self.started.elapsed();
         let now_ns = engine.now_ns();
         // This is read before the arrivals are taken, so that they include every point written before it.
         let replicated_ns = context
@@ -159,8 +158,8 @@ impl<J: Job> Scheduler<J> {
                 ns.clamp(now_ns.saturating_sub(REPLICATION_WAIT_NS), now_ns)
             }),
             replicated_ns: replicated_ns.unwrap_or(now_ns),
-            started_ns: self.started_ns,
-            first_round_ns: *self.first_round_ns.get_or_insert(now_ns),
+            started_ns: now_ns.saturating_sub(i64::try_from(uptime.as_nanos()).unwrap_or(i64::MAX)),
+            since_first_round: self.first_round.get_or_insert_with(Instant::now).elapsed(),
             catch_up_ns: i64::try_from(context.settings.catch_up_max.as_nanos())
                 .unwrap_or(i64::MAX),
         };

@@ -3,6 +3,7 @@
 mod clocked;
 mod conditions;
 mod failures;
+mod missed_spells;
 mod notices;
 mod own_send;
 mod receivers;
@@ -118,6 +119,7 @@ impl Site {
         let inbox = Inbox::start(move |body, _| match current.load(Ordering::SeqCst) {
             _ if body.contains("\"Hang\"") => Answer::Hang,
             NO_ANSWER => Answer::Close,
+            status @ 300..400 => Answer::Redirect(status, "https://login.example/start?key=sesame"),
             status => Answer::Status(status),
         });
 

@@ -15,6 +15,8 @@ pub enum Answer {
     Status(u16),
     /// A status, and the value of `Retry-After`.
     Later(u16, &'static str),
+    /// A status, and the value of `Location`.
+    Redirect(u16, &'static str),
     /// Closes the connection at once.
     Close,
     /// Waits until the node closes the connection.
@@ -119,6 +121,9 @@ fn serve(
 
     let response = match choose(&body, earlier) {
         Answer::Status(status) => format!("HTTP/1.1 {status} X\r\n\r\n"),
+        Answer::Redirect(status, location) => {
+            format!("HTTP/1.1 {status} X\r\nlocation: {location}\r\n\r\n")
+        }
         Answer::Later(status, when) => {
             format!("HTTP/1.1 {status} X\r\nretry-after: {when}\r\n\r\n")
         }

@@ -52,7 +52,9 @@ fn expected_answers(answers: &Answers) -> &[Answer] {
 
 fn status(answer: &Answer) -> Option<u16> {
     match answer {
-        Answer::Status(status) | Answer::Later(status, _) => Some(*status),
+        Answer::Status(status) | Answer::Later(status, _) | Answer::Redirect(status, _) => {
+            Some(*status)
+        }
         Answer::Close | Answer::Hang => None,
     }
 }

@@ -119,9 +119,19 @@ fn missed_runs_of_checks_senders_and_alerts_wait_for_the_agents_after_a_start() 
         assert!(completed(api, task) <= created);
     }
 
+    // A clock that is corrected does not end the wait.
+    clock.pass(minute(57));
+    wait_for_run_after(api, &plain, &caught_up);
+    for task in &waiting {
+        assert!(completed(api, task) <= created);
+    }
+
     node.client()
         .write("d", &(2..60).map(point).collect::<String>());
-    clock.pass(minute(57));
+    node.stop();
+    sandbox.set("notifications", "start_delay", "\"1s\"");
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
     for task in &waiting {
         wait_for_run_after(api, task, &caught_up);
     }

@@ -16,17 +16,25 @@ _shorten = (v, n) => if strings.strlen(v) > n then strings.substring(v: v, start
 
 _nobody = (tables=<-) => tables |> set(key: "_sent", value: "true")
 
-_receiver = (secret, contentType, body, headers={}) =>
+_isSuccess = (status) => status / 100 == 2
+
+_receiver = (secret, contentType, body, headers={}, isSent=_isSuccess) =>
     (tables=<-) => {
         url = secrets.get(key: secret)
         allHeaders = _withContentType(headers, contentType)
         send = (r) => http.post(url: url, headers: allHeaders, data: body(message: r))
 
-        return tables |> http._sendRows(url, send)
+        return tables |> http._sendRows(url, send, isSent)
     }
 
-_jsonReceiver = (secret, body, headers={}) =>
-    _receiver(secret: secret, contentType: "application/json", headers: headers, body: (message) => json.encode(v: body(message)))
+_jsonReceiver = (secret, body, headers={}, isSent=_isSuccess) =>
+    _receiver(
+        secret: secret,
+        contentType: "application/json",
+        headers: headers,
+        body: (message) => json.encode(v: body(message)),
+        isSent: isSent,
+    )
 
 // Slack takes these characters for links and mentions, even without its Markdown.
 _escapeForSlack = (text) => {
@@ -86,8 +94,12 @@ _fitForNtfy = (text) => {
 ntfy = (secret) =>
     _receiver(secret: secret, contentType: "text/plain; charset=utf-8", body: (message) => bytes(v: _fitForNtfy(text: message.text)))
 
+// Some receivers, such as Google Apps Script, do their work and then point to a page with the result. The services above do
+// not, so their redirects mean that the URL is wrong.
+_isHandled = (status) => _isSuccess(status) or status == 302 or status == 303
+
 // A receiver that posts the result of `body` as JSON, with the `headers`. The `message` has `id`, `alert`, `began`, `ended`, `firing` and `text`. The secret contains the URL.
-webhook = (secret, headers={}, body=(message) => message) => _jsonReceiver(secret, body, headers)
+webhook = (secret, headers={}, body=(message) => message) => _jsonReceiver(secret: secret, body: body, headers: headers, isSent: _isHandled)
 
 // A message in which no series begins or ends.
 _plainMessage = (name, text) => array.from(rows: [{id: _taskId(), alert: name, began: 0, ended: 0, firing: 0, text: text}])
@@ -154,11 +166,33 @@ when = (bucket, measurement, field, where=(r) => true, fn, atLeast=0s, calm=5m, 
             |> filter(fn: (r) => not fn(r))
             |> last()
 
+    // These are read only if earlier runs may have lacked the points of another member.
+    historyFrom = date.sub(from: date.sub(from: date.sub(from: _lookBackFrom(), d: atLeast), d: calm), d: 1ns)
+    beforeHistory = read(start: date.sub(from: date.sub(from: historyFrom, d: forget), d: 1ns), stop: historyFrom) |> last()
+    hits = read(start: historyFrom) |> filter(fn)
+    misses = read(start: historyFrom) |> filter(fn: (r) => not fn(r))
+
     step =
         if heldFrom == now() then
-            _step(latest, recent, recentHits, fn, atLeast, forget, ignoreTags, bucket, state)
+            _step(latest, recent, recentHits, beforeHistory, hits, misses, fn, atLeast, calm, forget, ignoreTags, bucket, state)
         else
-            _step(latest, recent, recentHits, atStart, missesSinceStart, fn, atLeast, forget, ignoreTags, bucket, state)
+            _step(
+                latest,
+                recent,
+                recentHits,
+                atStart,
+                missesSinceStart,
+                beforeHistory,
+                hits,
+                misses,
+                fn,
+                atLeast,
+                calm,
+                forget,
+                ignoreTags,
+                bucket,
+                state,
+            )
 
     return step |> _run(send)
 }

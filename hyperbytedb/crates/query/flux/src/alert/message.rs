@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::missed_spell::MissedSpell;
 use super::state::{Phase, SeriesState, StepSettings};
 use super::subject_label::SubjectLabels;
 use crate::text;
@@ -110,6 +111,14 @@ fn line(subject: &str, series: &SeriesState) -> String {
         one_line(&shorten(&series.value, MAX_VALUE_CHARS)),
         format_time(series.since_ns)
     )
+}
+
+/// The value of a series that is reported for a spell which has ended already.
+pub(super) fn describe_missed(spell: &MissedSpell) -> Name {
+    let end = format!(" until {}", format_time(spell.ended_ns));
+    // The ellipsis takes a character too.
+    let value = shorten(&spell.value, MAX_VALUE_CHARS - end.len() - 1);
+    (value + &end).into()
 }
 
 /// The text of a message about the alert itself. The first line of `notice` ends the heading, and the rest is the cause.

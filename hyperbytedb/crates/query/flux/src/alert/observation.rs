@@ -4,6 +4,7 @@
 
 use foldhash::HashMap;
 
+use super::missed_spell::{Episodes, History, LookBack, MissedSpell};
 use crate::error::Result;
 use crate::memory::Reservation;
 use crate::storage::{FIELD, MEASUREMENT};
@@ -23,6 +24,15 @@ pub(crate) struct Observation {
     pub ends: bool,
     /// As a message shows it.
     pub value: Name,
+    /// A spell that has ended, and that earlier runs could not see.
+    pub missed: Option<MissedSpell>,
+}
+
+impl Observation {
+    /// Returns true if a subject that does not fire must be reported.
+    pub fn fires(&self) -> bool {
+        self.begins || self.missed.is_some()
+    }
 }
 
 /// A point of a series. A *hit* is a point for which the alert's condition is true, and a *miss* is any other.
@@ -66,6 +76,10 @@ pub(crate) struct Evidence {
     /// The point that held when `atLeast` began.
     pub at_start: Newest,
     pub miss_since_start: Newest,
+    /// The point that held when the history of a look back begins.
+    pub before_history: Newest,
+    history: History,
+    missed: Option<MissedSpell>,
 }
 
 /// The rule by which evidence becomes an observation.
@@ -103,7 +117,14 @@ impl Rule {
             begins,
             ends,
             value,
+            missed: evidence.missed,
         })
+    }
+}
+
+impl Evidence {
+    fn has_earlier_hits(&self) -> bool {
+        self.before_history.is_hit() || !self.history.hits.is_empty()
     }
 }
 
@@ -140,6 +161,51 @@ impl<'a> Subjects<'a> {
 
         part(self.by_key.entry(key).or_default()).offer(point);
         Ok(())
+    }
+
+    /// Adds hits of the table's series to the history of its subject.
+    pub fn add_earlier_hits(
+        &mut self,
+        table: &Table,
+        hits: impl Iterator<Item = Result<Point>>,
+    ) -> Result<()> {
+        // A series that has appeared between two reads of the run has no evidence, and the next run finds it.
+        let Some(evidence) = self.by_key.get_mut(&series_key(table, self.ignored_tags)) else {
+            return Ok(());
+        };
+
+        for hit in hits {
+            let hit = hit?;
+            self.memory.add(size_of::<Point>() + hit.value.len())?;
+            evidence.history.hits.push(hit);
+        }
+        Ok(())
+    }
+
+    /// Adds misses of the table's series to the history of its subject, if that has a spell which they could end.
+    pub fn add_earlier_misses(&mut self, table: &Table, times: &[i64]) -> Result<()> {
+        let evidence = self.by_key.get_mut(&series_key(table, self.ignored_tags));
+        if let Some(evidence) = evidence.filter(|evidence| evidence.has_earlier_hits()) {
+            self.memory.add(size_of_val(times))?;
+            evidence.history.miss_times.extend(times);
+        }
+        Ok(())
+    }
+
+    pub fn has_earlier_hits(&self) -> bool {
+        self.by_key.values().any(Evidence::has_earlier_hits)
+    }
+
+    /// Searches the history of each subject for the spells that are not among the `reported` episodes.
+    pub fn find_missed_spells(&mut self, look_back: LookBack, reported: &Episodes) {
+        for (key, evidence) in &mut self.by_key {
+            let mut history = std::mem::take(&mut evidence.history);
+            let held = evidence.before_history.0.take();
+            history.hits.extend(held.filter(Point::is_hit));
+
+            let reported = reported.get(&to_subject(key));
+            evidence.missed = look_back.find(history, reported.map_or(&[], Vec::as_slice));
+        }
     }
 
     /// Returns true if there are subjects, and the condition is null for the latest point of each.

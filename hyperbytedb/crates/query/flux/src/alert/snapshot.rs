@@ -11,7 +11,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, BooleanArray, Int64Array, StringArray};
+use points::TimeSpan;
 
+use super::missed_spell::Episodes;
 use super::state::{AlertState, Phase, SeriesState};
 use crate::error::Result;
 use crate::memory::Reservation;
@@ -243,6 +245,30 @@ impl SnapshotStore<'_> {
             .into_iter()
             .filter_map(|(subject, series)| Some((subject, series.in_snapshot(run)?)))
             .collect())
+    }
+
+    /// The episodes that the snapshots from `start_ns` on know of, each from its beginning to its last snapshot.
+    pub fn read_episodes(&self, start_ns: i64) -> Result<Episodes> {
+        let read = self.read(SERIES_MEASUREMENT, &[SINCE], start_ns, i64::MAX);
+
+        let mut episodes = Episodes::default();
+        for series in self.run.storage.read(&read)? {
+            let series = series?;
+            let Some((_, subject)) = series.tags.iter().find(|(key, _)| &**key == SUBJECT_TAG)
+            else {
+                continue;
+            };
+
+            let beginnings = Vector::from_arrow(&series.values)?;
+            let known = episodes.entry(subject.clone()).or_default();
+            for (row, time_ns) in series.times.values().iter().enumerate() {
+                if let Value::Int(since_ns) = beginnings.value(row) {
+                    known.pop_if(|episode| episode.first == since_ns);
+                    known.push(TimeSpan::new(since_ns, *time_ns));
+                }
+            }
+        }
+        Ok(episodes)
     }
 
     /// Writes the snapshot of a state. `alert_run` has a write of its own, since the rest of a partial write is stored.

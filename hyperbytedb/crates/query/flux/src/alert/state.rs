@@ -11,8 +11,10 @@ mod tests;
 use std::collections::BTreeMap;
 
 use foldhash::HashMap;
+use points::TimeSpan;
 
 use super::message::{self, Condition, Message};
+use super::missed_spell::Episodes;
 use super::observation::Observation;
 use crate::storage::BucketRef;
 use crate::time::SECOND_NS;
@@ -47,7 +49,7 @@ impl Phase {
             (ended, None) => ended,
             (Self::Firing, Some(seen)) if seen.ends => Self::Ok,
             (Self::Firing, Some(_)) => Self::Firing,
-            (_, Some(seen)) if seen.begins => Self::Firing,
+            (_, Some(seen)) if seen.fires() => Self::Firing,
             (_, Some(_)) => Self::Ok,
         }
     }
@@ -155,6 +157,14 @@ impl AlertState {
         });
     }
 
+    /// Adds what it knows to the episodes of its snapshots, some of which may not have been stored.
+    pub(crate) fn add_episodes(&self, episodes: &mut Episodes, now_ns: i64) {
+        for (subject, series) in &self.series {
+            let times = TimeSpan::new(series.since_ns, now_ns);
+            episodes.entry(subject.clone()).or_default().push(times);
+        }
+    }
+
     /// A copy without the series whose end has been delivered.
     pub(crate) fn for_next_run(&self) -> Self {
         let mut state = self.clone();
@@ -198,7 +208,7 @@ pub(crate) fn step(
     let observed = by_subject(observations);
     let beginning = observed
         .values()
-        .filter(|seen| seen.begins && !previous.series.contains_key(&seen.subject))
+        .filter(|seen| seen.fires() && !previous.series.contains_key(&seen.subject))
         .map(|seen| &seen.subject);
     // A receiver that has been added has not heard of the series that fire.
     let is_new_receiver = settings.has_receiver && !previous.has_receiver;
@@ -213,7 +223,7 @@ pub(crate) fn step(
         let is_news = phase != old_phase || is_new_receiver;
         let has_begun = phase == Phase::Firing && old_phase != Phase::Firing;
 
-        let after = SeriesState {
+        let mut after = SeriesState {
             phase,
             since_ns: before
                 .filter(|_| !has_begun)
@@ -221,6 +231,15 @@ pub(crate) fn step(
             is_delivered: !is_news && before.is_some_and(|before| before.is_delivered),
             value: seen.map_or_else(|| "no recent point".into(), |seen| seen.value.clone()),
         };
+        // A spell that goes on is the more urgent news.
+        let missed = seen
+            .filter(|seen| has_begun && !seen.begins)
+            .and_then(|seen| seen.missed.as_ref());
+        if let Some(spell) = missed {
+            after.since_ns = spell.fired_ns;
+            after.value = message::describe_missed(spell);
+        }
+
         series.insert(subject.clone(), after);
         has_news |= is_news;
     }
@@ -248,7 +267,7 @@ pub(crate) fn step(
 
 /// Tags with spaces can give two series the same subject. The one that fires counts.
 fn by_subject(observations: &[Observation]) -> HashMap<&str, &Observation> {
-    let urgency = |seen: &Observation| (!seen.ends, seen.begins);
+    let urgency = |seen: &Observation| (!seen.ends, seen.begins, seen.fires());
 
     let mut observed = HashMap::<&str, &Observation>::default();
     for seen in observations {

@@ -13,6 +13,7 @@ use super::declare::declare;
 use super::notifications::header_texts;
 use super::{Call, Function};
 use crate::alert::message::notice_text;
+use crate::alert::missed_spell::LookBack;
 use crate::alert::observation::Rule;
 use crate::error::{Error, Result};
 use crate::storage::{BucketRef, RunningTask};
@@ -35,32 +36,45 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "hyperbytedb/alert._task"() => task(call);
     /// The id of the running task, or "" while the script is compiled. Unlike `_task`, it does not make the task an alert.
     "hyperbytedb/alert._taskId"() => call.new_string(running_task(call)?.unwrap_or_default().id);
+    /// The `now()` of the first run that may have lacked points which have arrived since, or else this run's.
+    "hyperbytedb/alert._lookBackFrom"() => Ok(Value::Time(look_back_from_ns(call)?.unwrap_or(call.machine.settings().now_ns)));
     /// Ends the evaluation of the script, so that nothing else of it runs.
     "hyperbytedb/alert._endNotice"() => Err(Error::node(NoticeEnded));
     /// Computes the new state from the last points of some reads, and returns the message, if there is one. With
     /// `silentBefore`, the alert is about the times of the points, and otherwise about `fn`.
     "hyperbytedb/alert._step"(
         latest: Stream, recent: Stream, recentHits: Option<Stream>, atStart: Option<Stream>, missesSinceStart: Option<Stream>,
-        r#fn: Option<RowFn>, silentBefore: Option<Bound>, atLeast: Duration, forget: Duration, ignoreTags: ColumnNames,
-        bucket: Text, state: Text
+        beforeHistory: Option<Stream>, hits: Option<Stream>, misses: Option<Stream>,
+        r#fn: Option<RowFn>, silentBefore: Option<Bound>, atLeast: Duration, calm: Option<Duration>, forget: Duration,
+        ignoreTags: ColumnNames, bucket: Text, state: Text
     ) => {
         let rule = match (silentBefore, &atStart) {
             (Some(limit_ns), _) => Rule::SilentBefore(limit_ns),
             (None, Some(_)) => Rule::LastingHit,
             (None, None) => Rule::AnyHit,
         };
+        let look_back = look_back_from_ns(call)?.zip(calm).map(|(from_ns, calm)| LookBack {
+            from_ns,
+            at_least_ns: atLeast.approximate_ns(),
+            calm_ns: calm.approximate_ns(),
+        });
+        let if_looking_back = |input: Option<Stream>| input.filter(|_| look_back.is_some());
         let reads = [
             (Reading::Latest, Some(latest)),
             (Reading::Latest, Some(recent)),
             (Reading::RecentHits, recentHits),
             (Reading::AtStart, atStart),
             (Reading::MissesSinceStart, missesSinceStart),
+            (Reading::BeforeHistory, if_looking_back(beforeHistory)),
+            (Reading::Hits, if_looking_back(hits)),
+            (Reading::Misses, if_looking_back(misses)),
         ];
         let (readings, inputs) = reads.into_iter().filter_map(|(reading, input)| Some((reading, input?))).unzip();
 
         let step = Step {
             readings,
             rule,
+            look_back,
             condition: condition::describe(r#fn.as_deref(), atLeast, call.machine.source),
             test: r#fn,
             ignored_tags: ignoreTags,
@@ -95,6 +109,10 @@ fn running_task(call: &Call<'_>) -> Result<Option<RunningTask>> {
     let settings = call.machine.settings();
     let run = call.machine.run(&settings);
     run.map(|run| run.storage.task()).transpose()
+}
+
+fn look_back_from_ns(call: &Call<'_>) -> Result<Option<i64>> {
+    Ok(running_task(call)?.and_then(|task| task.look_back_from_ns))
 }
 
 fn task(call: &Call<'_>) -> Result<Value> {

@@ -3,13 +3,14 @@
 //! A task has three sources of runs: its schedule, the requests of clients, and repeats for late points. Only runs of
 //! the schedule advance the stored `latest_completed_ns`. Repeats precede them, so that the result of a later run is
 //! written last. Requested runs alternate with the other two, so that neither side starves. A task
-//! that sends notifications or is an alert has no repeats.
+//! that sends notifications or is an alert has no repeats. An alert looks back instead.
 //!
 //! Dependencies are known only by bucket, and many tasks read and write the same one, so cycles are normal. A run
 //! therefore waits only for the runs of its writers that were due strictly earlier, which cannot deadlock. It does not
 //! wait for a writer that is backing off or keeps falling behind. Checks, senders and alerts have further `waits`.
 
 mod clock;
+mod look_back;
 mod next_run;
 
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use storage::{Engine, RequestedRun, ResourceId, Schema, Task, TaskDefinition};
 use task_script::{RunTimes, ScriptBuckets, TaskFeatures};
 
 use self::clock::ClockWait;
+use self::look_back::UnseenRuns;
 use super::alert::AlertMemory;
 use super::buckets::TaskBuckets;
 use super::progress::{ScheduleLag, ScheduleProgress, was_clock_set_back};
@@ -81,6 +83,8 @@ pub struct TaskJob {
     missed: Option<RunsToRepeat>,
     /// The runs that are being repeated. Its `after_ns` advances with each of them.
     repeating: Option<RunsToRepeat>,
+    /// For an alert, the runs that may have lacked points.
+    unseen: UnseenRuns,
 }
 
 /// The definition of a task after a number of updates.
@@ -227,6 +231,7 @@ impl Job for TaskJob {
     }
 
     fn pending(&mut self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> PendingWork {
+        self.limit_look_back(round);
         if attempts.running_since_ns.is_none() {
             if let Some(missed) = self.missed.take() {
                 missed.add_to(&mut self.repeating);
@@ -346,6 +351,7 @@ impl Job for TaskJob {
             definition: revision.definition,
             is_sender: self.features.sends,
             alert,
+            look_back_from_ns: self.begin_look_back(&run),
             next_due_ns: self.next_due_ns(run.scheduled_for_ns),
         };
         Some(async move {
@@ -372,7 +378,7 @@ impl Job for TaskJob {
             alert,
             _permit,
         }: TaskOutcome,
-        _attempts: &RunAttempts,
+        attempts: &RunAttempts,
         context: &JobContext,
     ) -> RunVerdict {
         let due_ns = self.due_ns(run.scheduled_for_ns);
@@ -382,6 +388,9 @@ impl Job for TaskJob {
         {
             repeating.after_ns = due_ns;
         }
+
+        // The look back may be what makes the run fail, so it gets only one more attempt.
+        self.unseen.end_run(!is_retried || attempts.failures > 0);
 
         let Some(mut execution) = execution else {
             return RunVerdict::Advance;
@@ -442,7 +451,7 @@ impl Job for TaskJob {
     }
 
     fn missed_since(&self, arrivals: &Arrivals, _engine: &Engine) -> Option<i64> {
-        if !self.repeats_for_late_points() {
+        if !self.repeats_for_late_points() && !self.features.alerts {
             return None;
         }
 
@@ -455,6 +464,10 @@ impl Job for TaskJob {
     }
 
     fn rewind(&mut self, after_ns: i64, arrivals: Option<&Arrivals>) {
+        if self.features.alerts {
+            return self.unseen.add(after_ns);
+        }
+
         let arrivals = arrivals.cloned();
         RunsToRepeat { after_ns, arrivals }.add_to(&mut self.missed);
     }
@@ -464,12 +477,14 @@ impl Job for TaskJob {
             .iter()
             .chain(&self.repeating)
             .map(|repeating| repeating.after_ns)
+            .chain(self.unseen.earliest_ns())
             .min()
     }
 
     fn step_down(&mut self) {
         (self.missed, self.repeating, self.footprint, self.lag) = Default::default();
         (self.alert, self.progress) = (None, None);
+        self.unseen = UnseenRuns::default();
     }
 
     fn report(jobs: &JobTable<Self>, lag_ns: Option<u64>, statistics: &Statistics) {

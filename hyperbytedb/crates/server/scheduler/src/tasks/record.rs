@@ -29,7 +29,11 @@ pub fn describe(
         .err()
         .map(|failure| &failure.message);
     let is_news = |warning: &&str| error.is_none_or(|error| !error.contains(warning));
-    let warnings: Vec<&str> = execution.warnings().filter(is_news).collect();
+    let warnings: Vec<&str> = execution
+        .warnings()
+        .chain(deliveries.redirect.as_deref())
+        .filter(is_news)
+        .collect();
     let request = match &run.cause {
         RunCause::Request(request) => Some(request),
         _ => None,

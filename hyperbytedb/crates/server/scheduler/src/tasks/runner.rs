@@ -37,6 +37,8 @@ pub struct TaskToRun {
     pub is_sender: bool,
     /// `None` unless the task is an alert. The run brings it up to date.
     pub alert: Option<AlertMemory>,
+    /// For an alert, the `now()` of the first run that may have lacked points which have arrived since.
+    pub look_back_from_ns: Option<i64>,
     /// When the schedule's run after this one is due.
     pub next_due_ns: Option<i64>,
 }
@@ -198,7 +200,8 @@ async fn send_due_notice(
     let purpose = Purpose::Notice(health.notice());
     let notice = execute(task, run, purpose, Lateness::InTime, context).await;
     let requests = notice.deliveries.counts;
-    let is_delivered = notice.result.is_ok() && requests.undelivered() == 0;
+    let is_delivered =
+        notice.result.is_ok() && requests.undelivered() == notice.deliveries.redirected;
     if !is_delivered {
         let error = notice.result.err().map(|failure| failure.message);
         tracing::warn!(task = %task.id, %requests, error, "alert cannot tell its receiver whether it works");
@@ -302,6 +305,7 @@ fn running_task(task: &TaskToRun, purpose: Purpose) -> RunningTask {
         alert_state: memory.and_then(|memory| memory.state.clone()),
         alert_sequence: memory.map_or(0, |memory| memory.sequence),
         is_rewound: memory.is_some_and(|memory| memory.is_rewound),
+        look_back_from_ns: task.look_back_from_ns,
         notice: match purpose {
             Purpose::Notice(text) => Some(text),
             Purpose::Run | Purpose::Trial => None,

@@ -2,7 +2,6 @@
 //! it must not run before the points that it reports on are there. Times are in nanoseconds since 1970.
 
 use std::cmp::Reverse;
-use std::ops::Range;
 use std::time::Duration;
 
 use crate::order::DependencyOrder;
@@ -68,12 +67,6 @@ fn has_other_writer(order: &DependencyOrder, is_active: &[bool]) -> Vec<bool> {
 pub fn sender_ready_ns(sources_settled_ns: i64, now_ns: i64, max_delay: Duration) -> i64 {
     let wait_ns = nanoseconds(MAX_SOURCE_WAIT.min(max_delay / 2));
     sources_settled_ns.max(now_ns.saturating_sub(wait_ns))
-}
-
-/// The time in which runs that the node has missed wait for the points that agents have kept meanwhile. A clock that is
-/// set back leaves it, instead of lengthening it.
-pub fn start_wait(first_round_ns: i64, start_delay: Duration) -> Range<i64> {
-    first_round_ns..first_round_ns.saturating_add(nanoseconds(start_delay))
 }
 
 /// How long after a start an alert waits for a clock that is behind to be corrected.

@@ -69,6 +69,24 @@ fn refused_message_is_repeated_until_it_is_accepted_however_send_reports_it() {
 }
 
 #[test]
+fn receiver_that_redirects_after_its_work_gets_one_message_and_the_run_says_where_it_points() {
+    let site = Site::start();
+    site.write("m", "35");
+    let steps = format!("map(fn: (r) => ({{r with status: {POST}}}))");
+
+    for (status, expected) in [(302, 1), (303, 1), (301, 2), (307, 2)] {
+        site.answer_with(status);
+        for task in [create(&site, &steps), site.when(HOT)] {
+            assert_eq!(site.run(&task, 0..2).len(), expected, "{status}");
+
+            let runs = site.api().get(&format!("{task}/runs")).to_string();
+            let names_location = runs.contains("the Location https://login.example/start;");
+            assert_eq!(names_location, expected == 1, "{runs}");
+        }
+    }
+}
+
+#[test]
 fn unanswered_or_unsent_message_is_repeated_although_send_returns_no_verdict() {
     let site = Site::start();
     site.write("m", "35");

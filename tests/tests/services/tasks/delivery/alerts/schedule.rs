@@ -39,7 +39,7 @@ fn alert_with_an_offset_continues_from_the_present_when_the_clock_is_set_back() 
 #[test]
 fn alert_replays_nothing_after_a_start_with_a_clock_that_is_briefly_behind() {
     let site =
-        ClockedSite::start_with(&[("notifications", "start_delay", "\"1m\"")]).restart_at(58);
+        ClockedSite::start_with(&[("notifications", "start_delay", "\"5s\"")]).restart_at(58);
     for (minute, value) in [(0, 20), (25, 40), (30, 20), (50, 40)] {
         site.write_at(&format!("m v={value}"), minute);
     }

@@ -43,6 +43,7 @@ fn observe(subject: &str, level: Level) -> Option<Observation> {
         begins: level == Level::High,
         ends: level == Level::Low,
         value: "1".into(),
+        missed: None,
     })
 }
 

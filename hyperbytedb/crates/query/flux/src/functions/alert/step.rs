@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use super::condition::{ALWAYS_NULL, retention_warning};
 use crate::alert::AlertState;
 use crate::alert::message::Condition;
+use crate::alert::missed_spell::LookBack;
 use crate::alert::observation::{Evidence, Newest, Point, Rule, Subjects};
 use crate::alert::snapshot::SnapshotStore;
 use crate::alert::state::{self, StepSettings, Transition};
@@ -26,15 +27,38 @@ pub(super) enum Reading {
     RecentHits,
     AtStart,
     MissesSinceStart,
+    /// The point that held when the history of a look back begins.
+    BeforeHistory,
+    /// All hits of that history. They precede the misses, which count only for a subject with hits.
+    Hits,
+    Misses,
 }
 
 impl Reading {
-    fn part(self) -> fn(&mut Evidence) -> &mut Newest {
-        match self {
+    /// Adds the points of one series to the evidence for its subject.
+    fn take(
+        self,
+        table: &Table,
+        test: Option<&RowFunction<'_>>,
+        subjects: &mut Subjects<'_>,
+    ) -> Result<()> {
+        let part: fn(&mut Evidence) -> &mut Newest = match self {
             Self::Latest => |evidence| &mut evidence.latest,
             Self::RecentHits => |evidence| &mut evidence.recent_hit,
             Self::AtStart => |evidence| &mut evidence.at_start,
             Self::MissesSinceStart => |evidence| &mut evidence.miss_since_start,
+            Self::BeforeHistory => |evidence| &mut evidence.before_history,
+            Self::Hits => {
+                let hits = (0..table.rows).map(|row| point_at(table, row, self, test));
+                return subjects.add_earlier_hits(table, hits);
+            }
+            Self::Misses if table.rows == 0 => return Ok(()),
+            Self::Misses => return subjects.add_earlier_misses(table, &table.times(TIME)?),
+        };
+
+        match table.rows.checked_sub(1) {
+            Some(last_row) => subjects.offer(table, point_at(table, last_row, self, test)?, part),
+            None => Ok(()),
         }
     }
 }
@@ -54,9 +78,10 @@ pub(super) struct Decision {
 pub(super) type SharedDecision = Arc<OnceLock<Option<Decision>>>;
 
 pub(super) struct Step {
-    /// One for each input. An input has a table for each series, with the last point of a read.
+    /// One for each input. An input has a table for each series.
     pub readings: Vec<Reading>,
     pub rule: Rule,
+    pub look_back: Option<LookBack>,
     /// The argument `fn` of `when`.
     pub test: Option<Arc<Closure>>,
     pub condition: Condition,
@@ -80,7 +105,18 @@ impl Step {
             return Ok(None);
         }
 
-        let subjects = self.read(input)?;
+        let mut subjects = self.read(input)?;
+        if let Some(look_back) = self.look_back.filter(|_| subjects.has_earlier_hits()) {
+            let store = SnapshotStore {
+                run,
+                bucket: &self.bucket,
+                task: &task.id,
+            };
+            let mut reported = store.read_episodes(look_back.history_from_ns())?;
+            previous.add_episodes(&mut reported, run.settings.now_ns);
+            subjects.find_missed_spells(look_back, &reported);
+        }
+
         let warning = if subjects.is_always_null() {
             Some(ALWAYS_NULL.to_string())
         } else {
@@ -139,27 +175,21 @@ impl Step {
         let mut subjects = Subjects::new(&self.ignored_tags);
         for (reading, tables) in self.readings.iter().zip(inputs) {
             for table in tables {
-                let table = table?;
-                if let Some(point) = last_point(&table, *reading, test.as_ref())? {
-                    subjects.offer(&table, point, reading.part())?;
-                }
+                reading.take(&table?, test.as_ref(), &mut subjects)?;
             }
         }
         Ok(subjects)
     }
 }
 
-fn last_point(
+fn point_at(
     table: &Table,
+    row: usize,
     reading: Reading,
     test: Option<&RowFunction<'_>>,
-) -> Result<Option<Point>> {
-    let Some(row) = table.rows.checked_sub(1) else {
-        return Ok(None);
-    };
-
+) -> Result<Point> {
     let truth = match (reading, test) {
-        (Reading::RecentHits, _) => Some(true),
+        (Reading::RecentHits | Reading::Hits, _) => Some(true),
         (Reading::MissesSinceStart, _) | (_, None) => Some(false),
         (_, Some(test)) => test.truth(table, row)?,
     };
@@ -168,11 +198,11 @@ fn last_point(
         Some(_) => text::to_string(table.column(VALUE)?.values.cell(row)),
         None => String::new(),
     };
-    Ok(Some(Point {
+    Ok(Point {
         time_ns: table.times(TIME)?[row],
         truth,
         value: Name::from(value),
-    }))
+    })
 }
 
 impl Decision {

@@ -59,8 +59,7 @@ impl TaskJob {
         let settings = &round.context.notifications;
         let may_alarm = self.features.sends || self.features.checks || self.features.alerts;
         let was_missed = self.due_ns(self.progress?.next_ns?) <= round.started_ns;
-        let start_wait = waits::start_wait(round.first_round_ns, settings.start_delay);
-        if may_alarm && was_missed && start_wait.contains(&round.now_ns) {
+        if may_alarm && was_missed && round.since_first_round < settings.start_delay {
             return None;
         }
 
@@ -91,6 +90,28 @@ impl TaskJob {
             scheduled_for_ns,
             cause,
         })
+    }
+
+    /// A run that is far off cannot look back to the present. Until then, it would keep the settled time from advancing.
+    pub(super) fn limit_look_back(&mut self, round: &PlanningRound<'_>) {
+        let next_ns = self.progress.and_then(|progress| progress.next_ns);
+        let due_ns = next_ns.map_or(i64::MAX, |ns| self.due_ns(ns));
+        self.unseen
+            .forget_before(due_ns.saturating_sub(self.catch_up_ns(round)));
+    }
+
+    /// The `now()` from which a run of an alert looks back. Runs before the last edit had another script.
+    pub(super) fn begin_look_back(&mut self, run: &PlannedRun) -> Option<i64> {
+        if !matches!(run.cause, RunCause::Schedule { .. }) {
+            return None;
+        }
+
+        let after_ns = self.unseen.begin_run()?.saturating_sub(self.offset_ns);
+        let first_ns = self
+            .times
+            .as_ref()?
+            .after(after_ns.max(self.repeatable_after_ns))?;
+        (first_ns < run.scheduled_for_ns).then_some(first_ns)
     }
 
     /// Older runs of an alert would only delay the news of the present.

@@ -13,7 +13,7 @@ use chrono::Utc;
 use flux::Post;
 use http_body_util::Full;
 use http_common::client::{HttpClientError, KeptConnection};
-use hyper::header::RETRY_AFTER;
+use hyper::header::{LOCATION, RETRY_AFTER};
 use hyper::{Request, StatusCode};
 use parking_lot::Mutex;
 use query::context::QueryContext;
@@ -26,7 +26,7 @@ use tokio::runtime::Handle;
 use url::{Origin, Url};
 
 use super::error::{FluxError, to_flux};
-use super::post::{PostError, build_request, parse_url};
+use super::post::{PostError, build_request, describe_redirect, parse_url};
 use super::repeats::{Answer, MAX_REPEATS, parse_retry_after, plan_repeat};
 use super::secrets::RevealedSecrets;
 use crate::monitor::Statistics;
@@ -65,6 +65,10 @@ pub struct Deliveries {
     pub counts: RequestCounts,
     /// Those that were held back, because the run was too late.
     pub stale: u64,
+    /// Those of the refused ones that were answered with 302 or 303. Such a receiver has usually done its work.
+    pub redirected: u64,
+    /// Where the first of those was sent, since a login page answers in the same way.
+    pub redirect: Option<String>,
     /// Those that failed without ending the script.
     pub failed: u64,
     /// True if one of those had a cause that may pass by itself.
@@ -112,6 +116,7 @@ impl RunState {
             }
             Progress::Answered(status) => {
                 counts.last_refusal = Some(status.as_u16());
+                self.deliveries.redirected += u64::from(is_redirect_after_work(status));
                 (&mut counts.refused, &tasks.requests_rejected)
             }
         };
@@ -308,6 +313,13 @@ impl Notifier {
             .map_err(|error| PostError::Unanswered(origin(), error.into()))?;
         *progress = Progress::Answered(response.status());
 
+        if is_redirect_after_work(response.status()) {
+            let location = response.headers().get(LOCATION);
+            let location = location.and_then(|value| value.to_str().ok());
+            let warning = describe_redirect(url, response.status(), location);
+            self.state.lock().deliveries.redirect.get_or_insert(warning);
+        }
+
         let retry_after = response.headers().get(RETRY_AFTER);
         Ok(Answer {
             status: response.status(),
@@ -327,6 +339,11 @@ impl Notifier {
         }
         Ok(tls.clone())
     }
+}
+
+/// The other redirects ask for the same request at another address, so the message has not arrived.
+fn is_redirect_after_work(status: StatusCode) -> bool {
+    matches!(status, StatusCode::FOUND | StatusCode::SEE_OTHER)
 }
 
 /// Trusts the system's authorities even if there is a file of others, because one node notifies both private

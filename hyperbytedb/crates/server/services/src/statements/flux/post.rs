@@ -4,8 +4,8 @@ use bytes::Bytes;
 use flux::Post;
 use http_body_util::Full;
 use http_common::client::{HttpClientError, basic_authorization};
-use hyper::Request;
 use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, HOST, HeaderName, HeaderValue, USER_AGENT};
+use hyper::{Request, StatusCode};
 use url::{Origin, Position, Url};
 
 const MAX_REQUEST_BYTES: usize = 1 << 20;
@@ -124,4 +124,26 @@ pub(super) fn parse_url(text: &str, allowed_origins: &[Origin]) -> Result<Url, P
         return Err(PostError::NotAllowed(url.origin().ascii_serialization()));
     }
     Ok(url)
+}
+
+/// The warning about a response that points to another page. It leaves out whatever may repeat a key of the request's URL.
+pub(super) fn describe_redirect(url: &Url, status: StatusCode, location: Option<&str>) -> String {
+    let mut segments = url.path().split('/').filter(|segment| !segment.is_empty());
+    let target = match location.and_then(|location| url.join(location).ok()) {
+        None => "no Location".to_string(),
+        Some(target) if segments.any(|segment| target.path().contains(segment)) => {
+            format!("a Location on {}", target.origin().ascii_serialization())
+        }
+        Some(target) => format!(
+            "the Location {}{}",
+            target.origin().ascii_serialization(),
+            target.path()
+        ),
+    };
+
+    format!(
+        "{} has answered with status {} and {target}; if that is a login page or an error page, the message has not arrived",
+        url.origin().ascii_serialization(),
+        status.as_u16()
+    )
 }

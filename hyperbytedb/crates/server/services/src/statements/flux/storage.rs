@@ -369,11 +369,12 @@ impl Storage for NodeStorage<'_> {
             return RequestTally::default();
         };
 
-        let counts = task.notifier.deliveries().counts;
+        let deliveries = task.notifier.deliveries();
+        let counts = deliveries.counts;
         RequestTally {
             attempted: counts.total(),
             sent: counts.sent(),
-            delivered: counts.delivered,
+            delivered: counts.delivered + deliveries.redirected,
         }
     }
 
