@@ -70,11 +70,7 @@ fn start_proxy(node: &Node, fault: ProxyFault) -> (HttpFaultProxy, Arc<AtomicUsi
         let answer = match fault {
             ProxyFault::Refuse(status) if is_first => (status, ""),
             ProxyFault::LoseResponse(status) if is_first => {
-                let mut upstream = TcpStream::connect(&address).unwrap();
-                upstream
-                    .write_all(&[head.as_bytes(), body].concat())
-                    .unwrap();
-                upstream.read_exact(&mut [0]).unwrap();
+                pass_on(&address, head, body);
                 (status, "")
             }
             ProxyFault::LimitBodies if body.len() > MAX_BODY_BYTES => TOO_LARGE,
@@ -86,6 +82,15 @@ fn start_proxy(node: &Node, fault: ProxyFault) -> (HttpFaultProxy, Arc<AtomicUsi
 
     let proxy = HttpFaultProxy::with_interceptor(node.address(), 0, Box::new(intercept));
     (proxy, failures)
+}
+
+/// Sends a request to the node, and waits until its response begins.
+fn pass_on(address: &str, head: &str, body: &[u8]) {
+    let mut upstream = TcpStream::connect(address).unwrap();
+    upstream
+        .write_all(&[head.as_bytes(), body].concat())
+        .unwrap();
+    upstream.read_exact(&mut [0]).unwrap();
 }
 
 /// The method, the path and the first parameter of a request, and whether it has a body.
@@ -185,6 +190,27 @@ fn import_keeps_the_smaller_size_and_names_the_proxy_for_a_line_that_is_still_to
     assert!(sum(&node, "d") > 0.0);
     // Halving each batch anew would take about two hundred refusals.
     assert!(failures.load(Ordering::SeqCst) < 20, "{failures:?}");
+}
+
+#[test]
+fn backup_whose_start_is_repeated_takes_only_one_of_the_four_places() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let address = node.address().to_string();
+    let starts = AtomicUsize::new(0);
+    let lose_four_starts = move |head: &str, body: &[u8]| {
+        let is_lost = head.starts_with("POST") && starts.fetch_add(1, Ordering::SeqCst) < 4;
+        is_lost.then(|| {
+            pass_on(&address, head, body);
+            ("504 Gateway Timeout", "")
+        })
+    };
+    let proxy = HttpFaultProxy::with_interceptor(node.address(), 0, Box::new(lose_four_starts));
+
+    let output =
+        tools::run(&mut sandbox.command(&["backup", "--to=backups", "--url", &proxy.url()]));
+
+    assert!(!output.contains("already in progress"), "{output}");
 }
 
 #[test]

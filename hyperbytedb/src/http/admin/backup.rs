@@ -70,8 +70,8 @@ struct ActiveBackup {
 }
 
 impl ActiveBackups {
-    /// Handles `/api/v1/backup`. `POST` with an optional `database` starts a backup and returns its manifest. `GET`
-    /// with `id` and `file` returns one file of the backup. `DELETE` with `id` ends the backup; the client adds
+    /// Handles `/api/v1/backup`. `POST` with an optional `database` starts a backup and returns its manifest, or that of
+    /// the backup that has the optional `id` already. `GET` with `id` and `file` returns one file of the backup. `DELETE` with `id` ends the backup; the client adds
     /// `copied=true` to confirm that it has copied all files.
     ///
     /// # Errors
@@ -91,7 +91,7 @@ impl ActiveBackups {
                     Some(cluster) => cluster.staleness(Duration::ZERO).await,
                     None => None,
                 };
-                self.begin(engine.clone(), database, warning).await
+                self.begin(engine.clone(), id, database, warning).await
             }
             Method::DELETE => {
                 let removed = self.0.lock().remove(id);
@@ -142,28 +142,49 @@ impl ActiveBackups {
     async fn begin(
         &self,
         engine: Arc<Engine>,
+        id: &str,
         database: Option<String>,
         warning: Option<String>,
     ) -> Result<HttpResponse, HttpError> {
-        if self.0.lock().len() >= MAX_BACKUPS {
-            return Err(HttpError::TooManyBackups(MAX_BACKUPS));
+        let id = match id {
+            "" => uuid::Uuid::new_v4().simple().to_string(),
+            id => id.to_string(),
+        };
+        if !self.0.lock().contains_key(&id) {
+            self.take_backup(engine, &id, database).await?;
         }
-        let result = tokio::task::spawn_blocking(move || engine.backup(database.as_deref())).await;
-        let backup =
-            result.unwrap_or_else(|_| Err(StorageError::Stopped("a backup failed".into())));
-        let backup = Arc::new(backup.map_err(storage_error)?);
-        let id = uuid::Uuid::new_v4().simple().to_string();
-        let mut body = json!({ "id": id, "manifest": backup.manifest });
+
+        let backups = self.0.lock();
+        let active = backups.get(&id).ok_or(HttpError::NotFound)?;
+        let mut body = json!({ "id": id, "manifest": active.backup.manifest });
         if let Some(warning) = warning {
             body["warning"] = warning.into();
         }
+        Ok(json(StatusCode::OK, &body))
+    }
+
+    async fn take_backup(
+        &self,
+        engine: Arc<Engine>,
+        id: &str,
+        database: Option<String>,
+    ) -> Result<(), HttpError> {
+        if self.0.lock().len() >= MAX_BACKUPS {
+            return Err(HttpError::TooManyBackups(MAX_BACKUPS));
+        }
+
+        let result = tokio::task::spawn_blocking(move || engine.backup(database.as_deref())).await;
+        let backup =
+            result.unwrap_or_else(|_| Err(StorageError::Stopped("a backup failed".into())));
         let active = ActiveBackup {
-            backup,
+            backup: Arc::new(backup.map_err(storage_error)?),
             last_request: Instant::now(),
         };
-        self.0.lock().insert(id.clone(), active);
-        tokio::spawn(self.clone().end_when_idle(id));
-        Ok(json(StatusCode::OK, &body))
+
+        // Another attempt of the same request may have been quicker, and its files may be in use.
+        self.0.lock().entry(id.to_string()).or_insert(active);
+        tokio::spawn(self.clone().end_when_idle(id.to_string()));
+        Ok(())
     }
 }
 

@@ -4,11 +4,11 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 
-use process_tests::{InfluxDb, advice, tools};
+use process_tests::{Cluster, InfluxDb, advice, tools};
 use serde_json::{Value, json};
 
-use super::finish::{point_count, small_influxdb};
-use super::{CommandOutput, DAY_NS, START_NS, TargetNode};
+use super::finish::{names, point_count, small_influxdb};
+use super::{CommandOutput, DAY_NS, START_NS, TargetNode, path_str};
 
 const NOT_SAVED: &str = "cannot save the points that the run would remove from";
 
@@ -130,16 +130,80 @@ fn each_kind_of_removal_waits_until_its_points_are_saved_and_the_advice_brings_t
 }
 
 #[test]
-fn cancellation_keeps_a_database_whose_points_could_not_be_saved() {
+fn database_whose_points_could_not_be_saved_keeps_its_query_and_survives_the_end_of_the_migration()
+{
+    for has_client_delete in [false, true] {
+        let influxdb = small_influxdb();
+        let target = TargetNode::start();
+        let client = target.node.client();
+        run(&influxdb, &target, &[]).assert(0, "equal");
+        influxdb.client().run("DROP DATABASE d");
+        if has_client_delete {
+            // The run then empties the database, and leaves it to the end of the migration to drop it.
+            let _deleted = client.query("d", "DELETE FROM m WHERE time < 0");
+        }
+        run(&influxdb, &target, &["--db=d", "--save-removed=state"]).assert(1, NOT_SAVED);
+
+        let files = influxdb.stop();
+        let finish = target.migrate("finish", path_str(files.path()));
+
+        finish.assert(0, "migration finished");
+        assert_eq!(point_count(client, "d"), 1);
+        if !has_client_delete {
+            assert_eq!(names(client, "SHOW CONTINUOUS QUERIES"), json!(["c"]));
+        }
+    }
+}
+
+#[test]
+fn finish_saves_where_the_last_run_did_and_names_that_directory() {
     let influxdb = small_influxdb();
     let target = TargetNode::start();
     run(&influxdb, &target, &[]).assert(0, "equal");
-    influxdb.client().run("DROP DATABASE d");
-    run(&influxdb, &target, &["--db=d", "--save-removed=state"]).assert(1, NOT_SAVED);
+    let _deleted = influxdb.client().query("d", "DELETE FROM m");
+    let files = influxdb.stop();
+    let directory = target.sandbox.path().join("elsewhere");
 
-    cancel(&target);
+    let output = target.migrate_with("run", path_str(files.path()), &["--save-removed=elsewhere"]);
 
-    assert_eq!(point_count(target.node.client(), "d"), 1);
+    output.assert(0, &format!("--save-removed={}", directory.display()));
+    let note = format!("points that they removed in {}", directory.display());
+    target.migrate("finish", "").assert(0, &note);
+}
+
+#[test]
+fn policy_is_not_shortened_while_only_a_silent_member_has_some_of_its_points() {
+    let influxdb = small_influxdb();
+    let mut cluster = Cluster::new(3);
+    cluster.set("cluster", "heartbeat_interval_secs", "1");
+    cluster.avoid_elections();
+    let mut cluster = cluster.start_all();
+    let leader = cluster.leader();
+    let silent = (leader + 1) % 3;
+    let run = |cluster: &Cluster| -> CommandOutput {
+        let from = influxdb.client().url();
+        let to = cluster.client(leader).url();
+        let arguments = ["migrate", "run", "--skip=users", "--from", from, "--to", to];
+        cluster.nodes[leader]
+            .sandbox
+            .command(&arguments)
+            .output()
+            .unwrap()
+            .into()
+    };
+    run(&cluster).assert(0, "equal");
+    cluster.wait_for_count("SELECT count(v) FROM d..m", 1);
+
+    cluster.nodes[silent].kill_replicator();
+    cluster.client(silent).write("d", "m v=2 2");
+    influxdb
+        .client()
+        .run("ALTER RETENTION POLICY autogen ON d DURATION 1w");
+    run(&cluster).assert(1, "has not delivered its writes");
+
+    cluster.nodes[silent].start_replicator();
+    cluster.wait_in_sync(leader);
+    run(&cluster).assert(0, "Removed 2 points");
 }
 
 #[test]

@@ -75,3 +75,26 @@ fn server_with_the_same_shards_and_other_points_is_refused_by_url_and_by_directo
     let north = "SELECT v FROM m WHERE site = 'north'";
     assert_eq!(target.node.client().rows("d", north).len(), 3);
 }
+
+#[test]
+fn server_whose_agent_has_the_same_host_name_and_some_of_the_same_values_is_refused() {
+    let [first, second] = [10, 70].map(|load| {
+        let influxdb = InfluxDb::start();
+        influxdb.client().run("CREATE DATABASE d");
+        let lines: String = (0..360)
+            .map(|time| format!("m,host=raspberrypi guest=0,v={load} {time}\n"))
+            .collect();
+        influxdb.client().write("d", &lines);
+        influxdb
+    });
+    let target = TargetNode::start();
+    target
+        .migrate("run", first.client().url())
+        .assert(0, "equal");
+
+    target
+        .migrate("run", second.client().url())
+        .assert(1, REFUSED);
+
+    assert_eq!(target.node.client().rows("d", "SELECT v FROM m")[0][1], 10);
+}

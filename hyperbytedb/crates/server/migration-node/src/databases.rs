@@ -32,13 +32,14 @@ pub fn plan(
             continue;
         };
         let link = migration.live_link(&source.name);
-        let Some(link) = link.filter(|link| !is_older(as_of_ns, link.schema_as_of_ns)) else {
+        if link.is_none_or(|link| is_older(as_of_ns, link.schema_as_of_ns)) {
             continue;
-        };
+        }
 
+        let is_removed = request.removed_databases.contains(&source.name);
         let Some(database) = schema.databases.get(&source.name) else {
             plan.changes
-                .extend((!link.is_removed).then(|| create_database(&source, record)));
+                .extend((!is_removed).then(|| create_database(&source, record)));
             continue;
         };
 
@@ -50,7 +51,7 @@ pub fn plan(
             database,
             has_client_points,
         };
-        if link.is_removed {
+        if is_removed {
             planner.remove(&mut plan);
         } else {
             planner.sync_database(&mut plan)?;

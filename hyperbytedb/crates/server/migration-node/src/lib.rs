@@ -15,8 +15,8 @@ mod users;
 use std::sync::Arc;
 
 use migration_protocol::{
-    COPY_USER, MigrationStatus, Removal, SourceTask, StatusRequest, SyncRequest, SyncResponse,
-    is_older,
+    COPY_USER, MigrationStatus, Removal, SourceDatabase, SourceTask, StatusRequest, SyncRequest,
+    SyncResponse, is_older,
 };
 use replication::{Cluster, ReplicationError, SchemaChanger};
 use storage::migration::{MigrationStep, RunRecord, SourceLink};
@@ -115,20 +115,16 @@ impl MigrationService {
             is_same_server,
         })?;
 
-        let mut run = None;
         if request.is_run {
             self.apply_step(MigrationStep::BeginRun { as_of_ns })?;
-            run = self
-                .engine
-                .with_schema(|schema| schema.open_migration().map(|open| open.last_run))?;
         }
+        let run = self.current_run(request)?;
 
-        let links = self
-            .engine
-            .with_schema(|schema| source_links(schema, request, as_of_ns, run))?;
-        for (database, link) in links {
-            self.apply_step(MigrationStep::Link { database, link })?;
-        }
+        let present = request
+            .databases
+            .iter()
+            .map(|database| (&database.name, Some(database)));
+        self.link(request, as_of_ns, present)?;
         if request.users.is_some() {
             self.apply_step(MigrationStep::SyncUsers { as_of_ns })?;
         }
@@ -158,17 +154,29 @@ impl MigrationService {
         request: &SyncRequest,
         as_of_ns: i64,
     ) -> Result<SyncResponse, ReplicationError> {
-        let plan = self.converge(|schema, has_client_points| {
-            let mut plan = databases::plan(schema, request, as_of_ns, has_client_points)?;
-            if let Some(saved) = &request.saved_removals {
-                removals::hold_back(&mut plan, schema, saved, self.engine.now_ns());
-            }
-            // Users and buckets depend on the final databases, and the next plan has the notes again.
-            if !plan.pending_removals.is_empty() {
-                plan.notes.clear();
-                return Ok(plan);
-            }
+        let plan_databases =
+            |schema: &Schema, has_client_points: databases::HasClientPoints<'_>| {
+                let mut plan = databases::plan(schema, request, as_of_ns, has_client_points)?;
+                if let Some(saved) = &request.saved_removals {
+                    removals::hold_back(&mut plan, schema, saved, self.engine.now_ns());
+                }
+                Ok::<_, StorageError>(plan)
+            };
 
+        let pending_removals = self.converge(plan_databases)?.pending_removals;
+        if !pending_removals.is_empty() {
+            return Ok(SyncResponse {
+                pending_removals,
+                ..SyncResponse::default()
+            });
+        }
+
+        // A database whose points could not be saved must keep its continuous queries and its protection.
+        let removed = request.removed_databases.iter().map(|name| (name, None));
+        self.link(request, as_of_ns, removed)?;
+
+        let plan = self.converge(|schema, has_client_points| {
+            let mut plan = plan_databases(schema, has_client_points)?;
             if plan.changes.is_empty()
                 && let Some(source) = request.users.as_ref()
             {
@@ -186,6 +194,32 @@ impl MigrationService {
             problems: plan.problems,
             pending_removals: plan.pending_removals,
         })
+    }
+
+    /// The version of the run that a request has begun.
+    fn current_run(&self, request: &SyncRequest) -> Result<Option<Version>, StorageError> {
+        let last_run = self
+            .engine
+            .with_schema(|schema| schema.open_migration().map(|open| open.last_run))?;
+        Ok(last_run.filter(|_| request.is_run))
+    }
+
+    /// Records the source of each of these databases, which is `None` for one that the source has dropped.
+    fn link<'a>(
+        &self,
+        request: &SyncRequest,
+        as_of_ns: i64,
+        databases: impl Iterator<Item = (&'a String, Option<&'a SourceDatabase>)>,
+    ) -> Result<(), ReplicationError> {
+        let run = self.current_run(request)?;
+        let links = self
+            .engine
+            .with_schema(|schema| source_links(schema, request, databases, as_of_ns, run))?;
+
+        for (database, link) in links {
+            self.apply_step(MigrationStep::Link { database, link })?;
+        }
+        Ok(())
     }
 
     /// Creates [`COPY_USER`], or sets its password.
@@ -365,22 +399,17 @@ impl MigrationService {
     }
 }
 
-/// Builds the link to the source for each database in the request, including databases that the source has dropped.
-fn source_links(
+/// Builds the link to the source for each of these databases of the request.
+fn source_links<'a>(
     schema: &Schema,
     request: &SyncRequest,
+    databases: impl Iterator<Item = (&'a String, Option<&'a SourceDatabase>)>,
     as_of_ns: i64,
     run: Option<Version>,
 ) -> Result<Vec<(String, SourceLink)>, StorageError> {
     let migration = schema.open_migration()?;
 
-    let present = request
-        .databases
-        .iter()
-        .map(|database| (&database.name, Some(database)));
-    let removed = request.removed_databases.iter().map(|name| (name, None));
-
-    let links = present.chain(removed).filter_map(|(name, source)| {
+    let links = databases.filter_map(|(name, source)| {
         let existing = migration
             .databases
             .get(name)

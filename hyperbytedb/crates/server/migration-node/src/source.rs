@@ -46,8 +46,8 @@ pub enum SourceError {
     #[error(
         "InfluxDB has none of the earlier shards of {originals:?}, as if an agent had created that again after a drop, \
          or a shorter duration had let them expire, so a run would remove all copied points there. Nothing was \
-         changed. To keep the copy, move the agent and drop the database in InfluxDB again, which loses the points that \
-         only InfluxDB has. To replace the copy and its durations with what InfluxDB has now, add --force, or name all \
+         changed. To keep the copy after such a drop, move the agent and drop the database in InfluxDB again, which \
+         loses the points that only InfluxDB has. To replace the copy and its durations with what InfluxDB has now, add --force, or name all \
          of it with {flags}"
     )]
     Recreated {

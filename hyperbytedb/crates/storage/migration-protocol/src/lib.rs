@@ -77,7 +77,7 @@ pub struct SyncRequest {
     /// node refuses the request for them, unless the source is outdated or another server, which explains more.
     #[serde(default)]
     pub recreated_databases: Vec<String>,
-    /// True if the source has shards that earlier runs have copied, but none of the copied values.
+    /// True if the source has shards that earlier runs have copied, and none of them agrees with its copy.
     #[serde(default)]
     pub has_other_values: bool,
     /// The points that the command has saved. The node holds back a change that would remove others, and lists them in

@@ -126,12 +126,11 @@ pub(crate) fn create_backup(
     layout: BackupLayout,
 ) -> Result<(), CommandError> {
     let mut session = command.connection.session()?;
-    let database = command.database.as_deref().map(encode_parameter);
-    let path = match database {
-        None => "/api/v1/backup".to_string(),
-        Some(name) => format!("/api/v1/backup?database={name}"),
-    };
-    // The node ends a backup by itself if its response was lost.
+    // With the same id, a repeated request does not take another of the node's few places for backups.
+    let mut path = format!("/api/v1/backup?id={}", uuid::Uuid::new_v4().simple());
+    if let Some(name) = &command.database {
+        path.push_str(&format!("&database={}", encode_parameter(name)));
+    }
     let response = session.fetch(&RepeatableRequest::safe(Method::POST, &path, START_TIMEOUT))?;
     let StartedBackup {
         id,

@@ -7,6 +7,7 @@ use clap::{Args, FromArgMatches, ValueEnum};
 use client::output::{CommandError, print, shell_quote};
 use migration_protocol::MigrationStatus;
 
+use super::removal::RemovalOptions;
 use super::source::MigrationSource;
 use super::state::{Endpoints, MigrationReport};
 use super::{MigrationArgs, SchemaPart};
@@ -135,6 +136,7 @@ pub fn print_run_command(args: &MigrationArgs, source: &MigrationSource) {
 /// Prints the step after `migrate run`.
 pub fn print_finish_command(
     args: &MigrationArgs,
+    removal: &RemovalOptions,
     source: &MigrationSource,
     status: &MigrationStatus,
 ) {
@@ -147,11 +149,12 @@ pub fn print_finish_command(
             .all(|(_, _, database)| database.queries.is_empty()),
         SchemaPart::Subscriptions | SchemaPart::Tasks => true,
     });
-    let from = if source.is_directory() {
+    let mut from = if source.is_directory() {
         args.source.arguments()
     } else {
         vec![option("from", DATA_DIRECTORY)]
     };
+    from.extend(removal.argument());
 
     // The tasks of 2.x move only with `finish`, and would miss what clients write to the node before that.
     print(if source.v2().is_some() {

@@ -144,12 +144,17 @@ impl FinishCommand {
         }
 
         let args = self.final_args(&last_run, target, &status);
+        let mut removal = self.removal.clone();
+        if let (None, Some(endpoints)) = (&removal.save_removed, &last_run.endpoints) {
+            removal.save_removed.clone_from(&endpoints.save_removed);
+        }
+
         // The last run's source may be gone for good.
         let may_close_unchecked = self.force
             && self.from.is_none()
             && status.is_open()
             && !args.as_ref().is_ok_and(|args| args.source.open().is_ok());
-        match args.and_then(|args| self.run_final(&mut api, &args, &status)) {
+        match args.and_then(|args| self.run_final(&mut api, &args, &removal, &status)) {
             Ok(run) => self.check_and_close(&mut api, run),
             Err(error) if may_close_unchecked => {
                 warn(&error.to_string());
@@ -206,6 +211,7 @@ impl FinishCommand {
         &self,
         api: &mut NodeApi,
         args: &MigrationArgs,
+        removal: &RemovalOptions,
         status: &MigrationStatus,
     ) -> Result<FinalRun, CommandError> {
         let name = args.source.name();
@@ -268,7 +274,7 @@ impl FinishCommand {
             args,
             source: &source,
             workers: self.workers,
-            remover: &PointRemover::new(&self.removal, &self.file.state),
+            remover: &PointRemover::new(removal, &self.file.state),
             mode: JobMode::Final,
             is_forced: self.no_clients,
             replaces_copies: self.force || self.no_clients,

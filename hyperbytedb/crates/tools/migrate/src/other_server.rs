@@ -1,7 +1,8 @@
 //! Tells two servers apart by their points, if their shards cannot.
 //!
 //! Only files reveal a server's id. Two servers that were set up alike in the same week have the same shards, so a source
-//! that the migration meets for the first time, by URL or after a URL, must also have one of the copied values.
+//! that the migration meets for the first time, by URL or after a URL, must also have the copied values.
+//! One equal value proves little, because two agents with the same host name write the same constants at the same times.
 
 use client::connection::ConnectionError;
 use client::output::CommandError;
@@ -16,19 +17,48 @@ use super::shard_marks;
 use super::source::{MigrationSource, SourceShard};
 use super::verification::stored_digests;
 
-/// The size up to which the requests grow. The first series of the right server nearly always settles the question.
-const MAX_BODY_BYTES: usize = 4 << 20;
+/// The size of a request. The first one nearly always settles the question for the right server.
+const SAMPLE_BYTES: usize = 1 << 20;
+/// The same server may have overwritten one in this many of the values that it shares with its copy.
+const VALUES_PER_DIFFERENCE: u64 = 10;
+/// An owner may have overwritten this many by hand, however small the shard is.
+const HARMLESS_DIFFERENCES: u64 = 100;
 
 /// What a shard says about its server.
 #[derive(PartialEq, Eq)]
 enum Evidence {
-    SameValue,
-    /// Both sides have values, and they have none in common.
+    SameValues,
+    /// Both sides have values, but they share none, or many differ.
     OtherValues,
     None,
 }
 
-/// Returns true if the source has shards that earlier runs have copied, and none of the copied values in any of them.
+/// Numbers of values that a shard has for the same series, field and time as its copy.
+#[derive(Default)]
+struct SharedValues {
+    total: u64,
+    different: u64,
+}
+
+impl SharedValues {
+    fn add(&mut self, comparison: &BatchComparison) {
+        let matches = comparison.matches.values().flatten();
+        self.total += matches.map(|field| field.migrated).sum::<u64>();
+        self.different += comparison
+            .findings
+            .iter()
+            .filter(|finding| finding.outcome == ValueOutcome::Different)
+            .map(|finding| finding.values)
+            .sum::<u64>();
+    }
+
+    fn agree(&self) -> bool {
+        let allowed = HARMLESS_DIFFERENCES.max(self.total / VALUES_PER_DIFFERENCE);
+        self.different < self.total && self.different <= allowed
+    }
+}
+
+/// Returns true if the source has shards that earlier runs have copied, and none of them agrees with its copy.
 ///
 /// # Errors
 /// When the node or the source does not respond.
@@ -54,7 +84,7 @@ pub fn has_other_values(
         });
         for (_, name, _) in copies {
             match examine(api, source, shard, name) {
-                Ok(Evidence::SameValue) => return Ok(false),
+                Ok(Evidence::SameValues) => return Ok(false),
                 Ok(evidence) => has_other_values |= evidence == Evidence::OtherValues,
                 // The run reports what the node cannot read, and may repair it.
                 Err(error)
@@ -66,7 +96,7 @@ pub fn has_other_values(
     Ok(has_other_values)
 }
 
-/// Compares a shard with its copy in `database`, up to the first value that they share.
+/// Compares a shard with its copy in `database`, until they are seen to agree.
 fn examine(
     api: &mut NodeApi,
     source: &MigrationSource,
@@ -80,31 +110,38 @@ fn examine(
         source: Some(Version(u64::MAX)),
     };
 
+    let mut shared = SharedValues::default();
+    let mut compare = |body: &mut PointBodyBuilder| {
+        api.compare(&scope, body.take(), &mut |comparison| {
+            shared.add(&comparison);
+            Ok(())
+        })?;
+        Ok::<_, CommandError>(shared.agree())
+    };
+
     let mut body = PointBodyBuilder::default();
-    let mut sent_bytes = 0;
-    let mut has_same_value = false;
+    let mut has_points = false;
+    let mut agrees = false;
     let window = CopyWindow::whole(scope.time);
     let outcome = read_shards(vec![source.open_shard(shard)], window, &mut |table| {
+        has_points = true;
         body.push(table);
-        if body.len() >= sent_bytes.min(MAX_BODY_BYTES) {
-            sent_bytes += body.len();
-            has_same_value = shares_value(api, &scope, &mut body)?;
-        }
+        agrees = body.len() >= SAMPLE_BYTES && compare(&mut body)?;
 
-        if has_same_value {
+        if agrees {
             return Err("the rest of the shard is not needed".into());
         }
         Ok(())
     });
-    if has_same_value {
-        return Ok(Evidence::SameValue);
+    if agrees {
+        return Ok(Evidence::SameValues);
     }
 
     let losses = outcome?;
-    if !body.is_empty() && shares_value(api, &scope, &mut body)? {
-        return Ok(Evidence::SameValue);
+    if !body.is_empty() && compare(&mut body)? {
+        return Ok(Evidence::SameValues);
     }
-    if sent_bytes == 0 || losses.is_serious() {
+    if !has_points || losses.is_serious() {
         return Ok(Evidence::None);
     }
 
@@ -113,34 +150,4 @@ fn examine(
         return Ok(Evidence::OtherValues);
     }
     Ok(Evidence::None)
-}
-
-/// Sends the collected points, and returns true if the node has a copy of one of their values.
-fn shares_value(
-    api: &mut NodeApi,
-    scope: &VerifyScope,
-    body: &mut PointBodyBuilder,
-) -> Result<bool, CommandError> {
-    let mut shares_value = false;
-    api.compare(scope, body.take(), &mut |comparison| {
-        shares_value |= has_equal_value(&comparison);
-        Ok(())
-    })?;
-    Ok(shares_value)
-}
-
-fn has_equal_value(comparison: &BatchComparison) -> bool {
-    let on_both_sides: u64 = comparison
-        .matches
-        .values()
-        .flatten()
-        .map(|field| field.migrated)
-        .sum();
-    let different: u64 = comparison
-        .findings
-        .iter()
-        .filter(|finding| finding.outcome == ValueOutcome::Different)
-        .map(|finding| finding.values)
-        .sum();
-    on_both_sides > different
 }

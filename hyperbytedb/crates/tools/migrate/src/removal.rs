@@ -5,6 +5,7 @@
 
 mod file;
 
+use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
@@ -12,13 +13,14 @@ use clap::Args;
 use client::connection::{ConnectionError, HttpResponse, HttpSession};
 use client::output::{CommandError, escape_line, warn};
 use migration_protocol::{
-    MigrationStatus, Removal, RemovedLine, SyncRequest, SyncResponse, is_shorter,
+    MigrationStatus, Removal, RemovalCause, RemovedLine, SyncRequest, SyncResponse, is_shorter,
 };
 use parking_lot::Mutex;
 
-use self::file::RemovalFile;
 pub use self::file::SavedFile;
+use self::file::{FILE_SUFFIX, RemovalFile};
 use super::PROBE_DATABASE;
+use super::arguments::option;
 use super::node_api::{NodeApi, TIMEOUT};
 
 /// The directory beside the state file in which points are saved.
@@ -26,13 +28,15 @@ const DEFAULT_DIRECTORY: &str = "removed";
 /// The value of the option with which nothing is saved.
 const NO_DIRECTORY: &str = "none";
 const OLD_NODE: &str = "the node is too old to send them, so upgrade it";
+const SILENT_MEMBER: &str = "a member of the cluster has not delivered its writes, and may have points that this node \
+    lacks; repeat the command when `hyperbytedb cluster status --wait-equal 60` succeeds";
 
 #[derive(Debug, Clone, Default, Args)]
 pub struct RemovalOptions {
     /// Directory in which points are saved before they are removed from the node, or `none` to keep no copy (default:
     /// `removed`, beside the file of --state)
     #[arg(long, value_name = "DIRECTORY")]
-    save_removed: Option<PathBuf>,
+    pub save_removed: Option<PathBuf>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -63,6 +67,7 @@ enum DownloadError {
 
 /// Removes points for one run. Its workers share it.
 pub struct PointRemover {
+    pub options: RemovalOptions,
     /// `None` if the owner wants no copy.
     directory: Option<PathBuf>,
     state: Mutex<RemoverState>,
@@ -72,7 +77,8 @@ pub struct PointRemover {
 struct RemoverState {
     /// One for each policy and cause, so that the owner can bring back one without the others.
     files: Vec<RemovalFile>,
-    has_waited_for_members: bool,
+    /// Whether a member of the cluster may have points that this node lacks. `None` until the run has waited for them.
+    has_silent_member: Option<bool>,
 }
 
 impl RemovalOptions {
@@ -81,6 +87,22 @@ impl RemovalOptions {
         Self {
             save_removed: Some(DEFAULT_DIRECTORY.into()),
         }
+    }
+
+    /// The same options for a command that may run in another directory.
+    fn with_absolute_path(&self) -> Self {
+        let save_removed = self.save_removed.clone().map(|directory| {
+            if directory.as_os_str() == NO_DIRECTORY {
+                return directory;
+            }
+            std::path::absolute(&directory).unwrap_or(directory)
+        });
+        Self { save_removed }
+    }
+
+    pub fn argument(&self) -> Option<String> {
+        let directory = self.with_absolute_path().save_removed?;
+        Some(option("save-removed", &directory.to_string_lossy()))
     }
 
     fn directory(&self, state_file: &Path) -> Option<PathBuf> {
@@ -97,14 +119,10 @@ impl RemovalOptions {
 impl PointRemover {
     pub fn new(options: &RemovalOptions, state_file: &Path) -> Self {
         Self {
+            options: options.with_absolute_path(),
             directory: options.directory(state_file),
             state: Mutex::default(),
         }
-    }
-
-    /// A remover for a pass that only compares.
-    pub fn unused() -> Self {
-        Self::new(&RemovalOptions::default(), Path::new(""))
     }
 
     /// Syncs the node's schema. The node holds back each change that removes points until they are saved.
@@ -129,9 +147,6 @@ impl PointRemover {
         }
 
         let mut response: SyncResponse = api.call("sync", request)?;
-        // The node has waited already for these.
-        self.state.lock().has_waited_for_members |= request.is_final || request.is_forced;
-
         while !response.pending_removals.is_empty() {
             let removals = std::mem::take(&mut response.pending_removals);
             let saved = request.saved_removals.get_or_insert_default();
@@ -163,11 +178,34 @@ impl PointRemover {
                 .iter()
                 .filter(|removal| removal.scope.database != PROBE_DATABASE)
             {
-                state.wait_for_members(api)?;
+                state.wait_for_members(api, removal)?;
                 save(api, removal, state.file_for(removal, directory))?;
             }
         }
         remove(api)
+    }
+
+    /// What the report must say apart from the files of this run.
+    pub fn notes(&self, is_final: bool) -> Vec<String> {
+        let mut notes = Vec::new();
+        if self.state.lock().has_silent_member == Some(true) {
+            notes.push(
+                "a member of the cluster had not delivered its writes, so the run could not save removed points that \
+                 InfluxDB had forwarded only to that member"
+                    .to_string(),
+            );
+        }
+
+        // The owner is told to import after the last run, which would otherwise name only its own files.
+        if let Some(directory) = self.directory.as_ref().filter(|_| is_final)
+            && count_files(directory) > self.saved_files().len()
+        {
+            notes.push(format!(
+                "earlier runs have saved the points that they removed in {}; `hyperbytedb import` reads each of its files",
+                directory.display()
+            ));
+        }
+        notes
     }
 
     /// The files that have points.
@@ -182,15 +220,23 @@ impl PointRemover {
 }
 
 impl RemoverState {
-    /// A removal takes effect on all members of a cluster, but only this node's points are saved.
-    fn wait_for_members(&mut self, api: &mut NodeApi) -> Result<(), CommandError> {
-        if !self.has_waited_for_members && api.wait_for_points()?.is_some() {
-            warn(
-                "note: a member of the cluster has not delivered its writes, so the run cannot save points that only \
-                 that member has",
-            );
+    /// A removal takes effect on all members of a cluster, but only this node's points are saved. A change of the schema
+    /// also takes the points of clients, so it must not go on without a member. A majority has each point that a run has
+    /// copied, so a deleted series does not stop the migration.
+    fn wait_for_members(
+        &mut self,
+        api: &mut NodeApi,
+        removal: &Removal,
+    ) -> Result<(), CommandError> {
+        if self.has_silent_member.is_none() {
+            self.has_silent_member = Some(api.wait_for_points()?.is_some());
         }
-        self.has_waited_for_members = true;
+
+        if self.has_silent_member == Some(true) && removal.cause != RemovalCause::Deleted {
+            let policy = policy_name(removal);
+            let reason = SILENT_MEMBER.to_string();
+            return Err(SaveError::Read { policy, reason }.into());
+        }
         Ok(())
     }
 
@@ -202,6 +248,13 @@ impl RemoverState {
         });
         &mut self.files[index]
     }
+}
+
+fn count_files(directory: &Path) -> usize {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries
+        .filter(|entry| entry.file_name().to_string_lossy().ends_with(FILE_SUFFIX))
+        .count()
 }
 
 /// A database of which the request would drop or shorten a policy. Only needed for a node that does not say so.
@@ -233,6 +286,10 @@ fn find_shrinking_database<'a>(
     shrinking.map(|(_, name, _)| name)
 }
 
+fn policy_name(removal: &Removal) -> String {
+    format!("{:?}.{:?}", removal.scope.database, removal.scope.policy)
+}
+
 fn save(api: &mut NodeApi, removal: &Removal, file: &mut RemovalFile) -> Result<(), CommandError> {
     let was_empty = file.summary().is_none();
     let outcome = api.stream("removed", &removal.scope, |session, response| {
@@ -243,7 +300,7 @@ fn save(api: &mut NodeApi, removal: &Removal, file: &mut RemovalFile) -> Result<
         outcome
     });
 
-    let policy = format!("{:?}.{:?}", removal.scope.database, removal.scope.policy);
+    let policy = policy_name(removal);
     match outcome {
         Ok(Ok(())) => {}
         Ok(Err(DownloadError::Write(error))) => {

@@ -119,7 +119,7 @@ impl RunCommand {
         let state = run.copy(&mut api, &[selection], &self.options.file, Vec::new())?;
         report::check_outcome(&state.report, true)?;
         if !self.no_finish_hint {
-            arguments::print_finish_command(args, &source, &api.status(None)?);
+            arguments::print_finish_command(args, &self.removal, &source, &api.status(None)?);
             if may_remove {
                 print(REMOVAL_WARNING);
             }
@@ -213,6 +213,7 @@ impl MigrationRun<'_> {
         let results = self.process(&jobs)?;
         notes.extend(report::explain_overlaps(&jobs, &results));
         notes.extend(report::explain_dropped_targets(&jobs));
+        notes.extend(self.remover.notes(self.mode == JobMode::Final));
 
         let failed = jobs.iter().zip(&results);
         let failed =
@@ -267,6 +268,7 @@ impl MigrationRun<'_> {
             start,
             end,
             arguments: self.args.arguments(),
+            save_removed: self.remover.options.save_removed.clone(),
         }
     }
 
@@ -405,7 +407,7 @@ impl VerifyCommand {
             args,
             source: &source,
             workers: self.options.workers,
-            remover: &PointRemover::unused(),
+            remover: &PointRemover::new(&RemovalOptions::default(), &self.options.file.state),
             mode: JobMode::Verify,
             is_forced: false,
             replaces_copies: false,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::Args;
 use client::output::{CommandError, format_time, print};
@@ -75,6 +75,9 @@ pub struct Endpoints {
     /// The options for the source and the selection. Empty in files written by earlier versions.
     #[serde(default)]
     pub arguments: Vec<String>,
+    /// The value of `--save-removed`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub save_removed: Option<PathBuf>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

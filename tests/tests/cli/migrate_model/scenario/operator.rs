@@ -388,7 +388,26 @@ impl Scenario {
         let outcome = CommandOutcome::run(command);
         self.history.record(format!("exit {:?}", outcome.status));
         self.check_removals_are_saved(before);
-        outcome
+        self.repeat_with_all_members(command, outcome)
+    }
+
+    /// A run drops no policy while a member is down. The operator starts the member, as the message advises.
+    fn repeat_with_all_members(
+        &mut self,
+        command: &mut Command,
+        outcome: CommandOutcome,
+    ) -> CommandOutcome {
+        if outcome.status != Some(1)
+            || !outcome
+                .text
+                .contains("has not delivered its writes, and may")
+        {
+            return outcome;
+        }
+
+        self.start_nodes();
+        self.target.wait_in_sync();
+        self.execute(command)
     }
 
     /// A complete run, during which clients write and delete on the new side.
@@ -406,7 +425,7 @@ impl Scenario {
         self.record_command(&command);
         let before = self.read_node_before(&command);
         let start = Instant::now();
-        let run_thread = thread::spawn(move || CommandOutcome::run(&mut command));
+        let run_thread = thread::spawn(move || (CommandOutcome::run(&mut command), command));
         for change in changes {
             wait::within(interval, || run_thread.is_finished().then_some(()));
             if let Err(error) = self.try_apply_new(change) {
@@ -415,11 +434,11 @@ impl Scenario {
                 self.history.record(format!("refused: {error}"));
             }
         }
-        let outcome = run_thread.join().unwrap();
+        let (outcome, mut command) = run_thread.join().unwrap();
         self.last_run_duration = start.elapsed();
         self.history.record(format!("exit {:?}", outcome.status));
         self.check_removals_are_saved(before);
-        (outcome, state)
+        (self.repeat_with_all_members(&mut command, outcome), state)
     }
 
     /// Randomly starts a run and kills it. Returns true if the operator then gives up instead of running it again.

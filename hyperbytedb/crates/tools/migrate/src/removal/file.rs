@@ -4,7 +4,7 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, lchown};
 use std::path::{Path, PathBuf};
 
 use chrono::Utc;
@@ -16,6 +16,7 @@ use migration_protocol::{Removal, RemovalCause};
 use points::line_protocol::EXPORT_HEADER;
 use serde::{Deserialize, Serialize};
 
+pub const FILE_SUFFIX: &str = ".lp.gz";
 /// Only its owner may read the file.
 const FILE_MODE: u32 = 0o600;
 
@@ -183,10 +184,14 @@ impl RemovalFile {
 /// Creates a file that is named after the present time, and never replaces one.
 fn create_new(directory: &Path) -> io::Result<(PathBuf, File)> {
     let directory = std::path::absolute(directory)?;
-    fs::create_dir_all(&directory)?;
+    if !directory.is_dir() {
+        fs::create_dir_all(&directory)?;
+        // Only root can do this, and the directory serves this run without it.
+        let _ignored = hand_over(&directory);
+    }
 
     let time = Utc::now().format("%Y-%m-%dT%H-%M-%SZ");
-    let mut path = directory.join(format!("{time}.lp.gz"));
+    let mut path = directory.join(format!("{time}{FILE_SUFFIX}"));
     let mut number = 1;
     loop {
         let created = OpenOptions::new()
@@ -197,11 +202,17 @@ fn create_new(directory: &Path) -> io::Result<(PathBuf, File)> {
         match created {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
                 number += 1;
-                path = directory.join(format!("{time}-{number}.lp.gz"));
+                path = directory.join(format!("{time}-{number}{FILE_SUFFIX}"));
             }
             created => return Ok((path, created?)),
         }
     }
+}
+
+/// Gives a new directory to the owner of its parent, so that one run with `sudo` does not block that user's later ones.
+fn hand_over(directory: &Path) -> io::Result<()> {
+    let parent = fs::metadata(directory.parent().unwrap_or(directory))?;
+    lchown(directory, Some(parent.uid()), Some(parent.gid()))
 }
 
 /// Opens a file for appending after its first bytes.
