@@ -24,8 +24,8 @@ fn site(name: &str, weeks: i64, extra_shards: i64) -> InfluxDb {
 
 #[test]
 fn server_that_shares_only_its_first_shard_is_refused_even_if_it_has_the_same_points() {
-    let first = site("north", 20, 0);
-    let second = site("north", 19, 2);
+    let first = site("north", 36, 0);
+    let second = site("north", 35, 2);
     let target = TargetNode::start();
     target
         .migrate("run", first.client().url())
@@ -35,7 +35,7 @@ fn server_that_shares_only_its_first_shard_is_refused_even_if_it_has_the_same_po
         .migrate("run", second.client().url())
         .assert(1, REFUSED);
 
-    assert_eq!(point_count(target.node.client(), "d"), 20);
+    assert_eq!(point_count(target.node.client(), "d"), 36);
 }
 
 #[test]
