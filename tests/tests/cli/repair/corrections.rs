@@ -142,3 +142,20 @@ fn file_that_a_power_cut_has_emptied_is_mended_without_undoing_any_correction_or
         home.assert_is_healthy_with(&["m v=1 1", "m v=3 3", "older v=1 1", "other v=1 1"]);
     }
 }
+
+#[test]
+fn rows_that_a_rename_has_left_in_the_wal_twice_do_not_vouch_for_older_rows_of_a_file() {
+    let mut home = Home::new("m,h=older v=1 2\nm,h=older v=1 3");
+    home.back_up();
+    home.node.client().write("d", "m,h=a v=1 1\nm,h=a v=1 4");
+    home.correct("UPDATE m SET h = 'b' WHERE h = 'a'", "undo");
+    let path = home.compact("m");
+    home.node.kill();
+    fs::write(path, "").unwrap();
+    home.node = home.sandbox.start();
+
+    let output = accept_loss(&home);
+
+    assert!(output.contains("The WAL may have some"), "{output}");
+    home.assert_is_healthy_with(&["m,h=older v=1 2", "m,h=older v=1 3"]);
+}

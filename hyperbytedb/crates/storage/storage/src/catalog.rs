@@ -514,6 +514,27 @@ impl Catalog {
         Ok(paths)
     }
 
+    /// Each tombstone with the stored name of its database.
+    ///
+    /// # Errors
+    /// When a record cannot be read.
+    pub fn tombstones(&self) -> Result<Vec<(String, Tombstone)>> {
+        let mut tombstones = Vec::new();
+        self.scan_tombstones(|database, tombstone| {
+            tombstones.push((database.to_string(), tombstone));
+            Ok(())
+        })?;
+        Ok(tombstones)
+    }
+
+    fn scan_tombstones(&self, mut visit: impl FnMut(&str, Tombstone) -> Result<()>) -> Result<()> {
+        self.scan_kind(RecordKind::Tombstone, |key, value| {
+            let (database, _) =
+                split_name(&key[1..]).ok_or_else(|| truncated_key_error("a delete"))?;
+            visit(database, decode("a delete", value)?)
+        })
+    }
+
     /// Visits all records that belong to databases: first tables, then series, files, tombstones and garbage.
     ///
     /// # Errors
@@ -534,11 +555,7 @@ impl Catalog {
             let file = decode(&table.measurement, value)?;
             visitor.visit_file(table, file)
         })?;
-        self.scan_kind(RecordKind::Tombstone, |key, value| {
-            let (database, _) =
-                split_name(&key[1..]).ok_or_else(|| truncated_key_error("a delete"))?;
-            visitor.visit_tombstone(database, decode("a delete", value)?)
-        })?;
+        self.scan_tombstones(|database, tombstone| visitor.visit_tombstone(database, tombstone))?;
         self.scan_kind(RecordKind::Garbage, |key, value| {
             visitor.visit_garbage(decode_garbage(key, value)?)
         })

@@ -4,6 +4,7 @@
 //! verdicts.
 
 pub(crate) mod coverage;
+pub(crate) mod removals;
 
 use std::fs;
 use std::path::Path;

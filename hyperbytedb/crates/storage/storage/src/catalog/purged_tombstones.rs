@@ -1,8 +1,8 @@
 //! The tombstones that a single node has purged, while its WAL still has flushed entries from before the purge.
 //!
 //! A start skips those entries, but a rebuild of the catalog replays them, to get back the points of a damaged file. Without
-//! these records, it would also bring back what was deleted or corrected. Nothing else reads them, and older releases
-//! ignore them.
+//! these records, it would also bring back what was deleted or corrected. They also tell whether the WAL covers that file
+//! (`damage::removals`). Older releases ignore them.
 
 use super::kind::RecordKind;
 use super::record::Tombstone;

@@ -17,8 +17,10 @@ use std::hash::BuildHasher;
 use foldhash::quality::FixedState;
 use points::TimeSpan;
 
+use super::removals::{FileRemovals, Removals};
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::TableName;
+use crate::clock::Version;
 use crate::error::Result;
 use crate::files::table_directory_of;
 use crate::parquet::access::DataFiles;
@@ -68,17 +70,39 @@ impl<'a> Wanted<'a> {
 /// The rows of the WAL that may belong to a file.
 struct WalRows<'a> {
     wanted: Wanted<'a>,
+    removals: FileRemovals<'a>,
     /// The hash of each row's series and time. A collision only lowers the count.
     hashes: Vec<u64>,
     /// For each of the file's fields, the hashes of the rows that have a value of it.
     hashes_by_field: HashMap<&'a str, Vec<u64>>,
+    has_rows_before_gap: bool,
 }
 
-impl WalRows<'_> {
-    fn add(&mut self, table: &points::Table) {
+impl<'a> WalRows<'a> {
+    fn new(file: &'a FileEntry, removals: FileRemovals<'a>) -> Self {
+        let fields = file.columns.iter().map(|column| column.name.as_str());
+        Self {
+            wanted: Wanted::new(file),
+            removals,
+            hashes: Vec::new(),
+            hashes_by_field: fields.map(|name| (name, Vec::new())).collect(),
+            has_rows_before_gap: false,
+        }
+    }
+
+    /// Stops counting the rows that were found so far.
+    fn begin_after_gap(&mut self) {
+        self.has_rows_before_gap |= !self.hashes.is_empty();
+        self.wanted = Wanted::new(self.wanted.file);
+        self.hashes.clear();
+        self.hashes_by_field.values_mut().for_each(Vec::clear);
+    }
+
+    fn add(&mut self, table: &points::Table, version: Version) {
         let file = self.wanted.file;
         let rows: Vec<usize> = (0..table.rows())
             .filter(|row| file.has_rows(TimeSpan::new(table.times[*row], table.times[*row])))
+            .filter(|row| !self.removals.hides_row(table, *row, version))
             .collect();
 
         let first_hash = self.hashes.len();
@@ -120,7 +144,7 @@ impl WalRows<'_> {
                 .all(|hashes| count_distinct(hashes) >= file.rows);
 
         let distinct_rows = count_distinct(self.hashes);
-        if distinct_rows == 0 {
+        if distinct_rows == 0 && !self.has_rows_before_gap {
             Coverage::Nothing
         } else if has_whole_rows && self.wanted.is_covered_by(distinct_rows) {
             Coverage::Whole
@@ -140,7 +164,11 @@ fn count_distinct(mut hashes: Vec<u64>) -> u64 {
 ///
 /// # Errors
 /// When the WAL cannot be read.
-pub(crate) fn wal_coverage(wal: &Wal, files: &[TableFile<'_>]) -> Result<Vec<Coverage>> {
+pub(crate) fn wal_coverage(
+    wal: &Wal,
+    removals: &Removals,
+    files: &[TableFile<'_>],
+) -> Result<Vec<Coverage>> {
     if files.is_empty() {
         return Ok(Vec::new());
     }
@@ -149,24 +177,24 @@ pub(crate) fn wal_coverage(wal: &Wal, files: &[TableFile<'_>]) -> Result<Vec<Cov
     let mut found = Vec::new();
     for (index, (table, file)) in files.iter().enumerate() {
         indexes_by_table.entry(*table).or_default().push(index);
-        found.push(WalRows {
-            wanted: Wanted::new(file),
-            hashes: Vec::new(),
-            hashes_by_field: file
-                .columns
-                .iter()
-                .map(|it| (it.name.as_str(), Vec::new()))
-                .collect(),
-        });
+        found.push(WalRows::new(file, removals.before(table, file)));
     }
 
     let mut wal_start_ns = i64::MAX;
-    wal.scan(0, |_, bytes| {
+    let mut newest_version = Version::ZERO;
+    let mut previous_position = None;
+    wal.scan(0, |position, bytes| {
+        let previous = previous_position.replace(position);
+        if previous.is_some_and(|previous| previous + 1 != position) {
+            discount_unfinished(&mut found, newest_version);
+        }
+
         // A corrupt entry gives no points back.
         let Ok(entry) = decode_entry(bytes) else {
             return Ok(true);
         };
         wal_start_ns = wal_start_ns.min(entry.header.stamp.version.time_ns());
+        newest_version = newest_version.max(entry.header.row_version());
 
         for table in &entry.batch.tables {
             let name = TableName {
@@ -176,17 +204,30 @@ pub(crate) fn wal_coverage(wal: &Wal, files: &[TableFile<'_>]) -> Result<Vec<Cov
             };
             for index in indexes_by_table.get(&name).into_iter().flatten() {
                 let rows = &mut found[*index];
-                if entry.header.row_version() <= rows.wanted.file.max_version {
-                    rows.add(table);
+                let version = entry.header.row_version();
+                if version <= rows.wanted.file.max_version {
+                    rows.add(table, version);
                 }
             }
         }
         Ok(true)
     })?;
+    discount_unfinished(&mut found, newest_version);
+
     Ok(found
         .into_iter()
         .map(|rows| rows.coverage(wal_start_ns))
         .collect())
+}
+
+/// The WAL keeps the entries that it had when a file was found damaged, and truncates later ones. Where its entries break off
+/// before they have reached the version of a file, their rows may be those of older files with the same times.
+fn discount_unfinished(found: &mut [WalRows<'_>], newest_version: Version) {
+    for rows in found {
+        if newest_version < rows.wanted.file.max_version {
+            rows.begin_after_gap();
+        }
+    }
 }
 
 /// Those of `files` that the WAL covers, or the files at the paths `unlisted`, which the catalog does not list.
@@ -195,13 +236,14 @@ pub(crate) fn wal_coverage(wal: &Wal, files: &[TableFile<'_>]) -> Result<Vec<Cov
 /// When the WAL cannot be read.
 pub(crate) fn covered_files<'a>(
     wal: &Wal,
+    removals: &Removals,
     data: &DataFiles,
     files: &[TableFile<'a>],
     unlisted: &[&str],
 ) -> Result<Vec<&'a FileEntry>> {
     let covered = files
         .iter()
-        .zip(wal_coverage(wal, files)?)
+        .zip(wal_coverage(wal, removals, files)?)
         .filter(|((_, file), in_wal)| {
             *in_wal == Coverage::Whole || is_covered_by_files(data, file, unlisted)
         })

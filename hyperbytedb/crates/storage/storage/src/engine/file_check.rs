@@ -14,6 +14,7 @@ use crate::catalog::file::FileEntry;
 use crate::catalog::record::TableName;
 use crate::clock::Version;
 use crate::damage::coverage::covered_files;
+use crate::damage::removals::Removals;
 use crate::engine::Engine;
 use crate::error::{Result, recover_command, repair_command};
 use crate::files::{DirectoryListing, FileHandle, LocalStore, PurgeMessage, table_directory_of};
@@ -154,7 +155,8 @@ fn record_recoverable(
         let data = DataFiles::new(LocalStore::open_read_only(&state.config.data_dir)?, 0, 0);
         let files: Vec<_> = corrupt.iter().map(|(table, file)| (table, file)).collect();
         let unlisted: Vec<&str> = orphans.paths().collect();
-        let covered = covered_files(&state.wal, &data, &files, &unlisted)?;
+        let removals = Removals::read(&state.catalog)?;
+        let covered = covered_files(&state.wal, &removals, &data, &files, &unlisted)?;
         recoverable.extend(covered.iter().map(|file| file.path.clone()));
     }
 

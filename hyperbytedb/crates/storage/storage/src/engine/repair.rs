@@ -18,6 +18,7 @@ pub use self::report::{DamageReport, DamagedFile, VerifiedFiles};
 use crate::catalog::file::FileEntry;
 use crate::clock::Version;
 use crate::damage::coverage::{Coverage, TableFile, wal_coverage};
+use crate::damage::removals::Removals;
 use crate::damage::{Damage, find_damage};
 use crate::ddl::field::free_emptied_columns;
 use crate::ddl::index_cleanup::remove_empty_series;
@@ -261,7 +262,7 @@ fn consult_wal(state: &EngineState, findings: &mut [Finding]) -> Result<()> {
         .iter()
         .map(|finding| (&finding.table.stored_name, &**finding.file))
         .collect();
-    let coverages = wal_coverage(&state.wal, &files)?;
+    let coverages = wal_coverage(&state.wal, &Removals::read(&state.catalog)?, &files)?;
     if coverages.iter().any(|in_wal| *in_wal != Coverage::Nothing) {
         // The start has done so only for the damage that it knew of.
         state.wal.keep_existing_entries();

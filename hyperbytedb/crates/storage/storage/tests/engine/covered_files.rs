@@ -8,6 +8,7 @@ use points::Batch;
 use storage::backup::recover;
 use storage::{Engine, EngineConfig, SeriesPredicate, StorageError, TimeSpan};
 use tempfile::TempDir;
+use test_support::random::SeededRng;
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
@@ -138,6 +139,28 @@ fn emptied_file_gets_its_points_back_from_the_wal_after_further_starts_and_flush
     flush(&home.start(), 10..12);
 
     assert_eq!(home.follow_advice_to_rebuild(home.start(), &path), 12);
+}
+
+#[test]
+fn wal_covers_a_file_of_which_rows_were_deleted_before_and_after_its_flush_and_revives_neither() {
+    let (home, engine) = Home::new();
+    let remove = |time| {
+        delete(
+            &engine,
+            "m",
+            &SeriesPredicate::All,
+            TimeSpan::new(time, time),
+        )
+        .unwrap()
+    };
+    flush(&engine, 0..10);
+    remove(3);
+    let path = home.compact(&engine);
+    remove(5);
+    drop(engine);
+    fs::write(&path, "").unwrap();
+
+    assert_eq!(home.follow_advice_to_rebuild(home.start(), &path), 8);
 }
 
 #[test]
@@ -283,6 +306,36 @@ fn writes_that_are_newer_than_a_file_do_not_cover_it() {
     drop(engine);
     fs::write(&home.files("m")[0], "").unwrap();
     flush(&home.start_with_empty_wal(), 0..10);
+
+    home.assert_rebuild_is_refused(home.start());
+}
+
+#[test]
+fn entries_that_were_kept_for_an_earlier_damage_do_not_cover_a_later_file_of_the_same_times() {
+    let (home, engine) = Home::new();
+    flush(&engine, 0..10);
+    drop(engine);
+    let first_path = home.files("m").remove(0);
+    let content = fs::read(&first_path).unwrap();
+    fs::write(&first_path, "").unwrap();
+
+    // A large segment is truncated at once, but the entries from before the start stay.
+    let engine = home.start();
+    fs::write(first_path, content).unwrap();
+    assert_eq!(engine.verify_files(0).unwrap().damaged_files, 0);
+    flush(&engine, 0..10);
+    let mut rng = SeededRng::new(1);
+    let texts: Vec<_> = (0..40)
+        .map(|_| [("v", Value::Text(rng.text(60_000)))])
+        .collect();
+    let points: Vec<_> = (0..)
+        .zip(&texts)
+        .map(|(time, text)| ("a", time, &text[..]))
+        .collect();
+    write(&engine, batch("other", &points));
+    engine.flush().unwrap();
+    drop(engine);
+    fs::write(&home.files("m")[1], "").unwrap();
 
     home.assert_rebuild_is_refused(home.start());
 }

@@ -46,7 +46,7 @@ impl CorruptFiles {
                 .paths()
                 .filter(|path| is_finished_data_file(path) && !old.files.contains_key(*path))
                 .collect();
-            covered_files(wal, data, &suspects, &unlisted)?
+            covered_files(wal, &old.removals()?, data, &suspects, &unlisted)?
         } else {
             Vec::new()
         };

@@ -19,6 +19,7 @@ use crate::catalog::record::{
 };
 use crate::catalog::{Catalog, CatalogVisitor, TableRecord};
 use crate::clock::Version;
+use crate::damage::removals::Removals;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
 use crate::ids::{CatalogId, WalId};
@@ -294,6 +295,10 @@ impl OldCatalog {
         Ok(())
     }
 
+    pub fn removals(&self) -> Result<Removals> {
+        Removals::new(self.tombstones.clone(), self.purged_tombstones.clone())
+    }
+
     /// A sequence number that no tombstone has, and that no file counts as applied.
     fn next_seq(&self) -> u64 {
         let tombstones = self.tombstones.iter().map(|(_, tombstone)| tombstone.seq);
@@ -303,12 +308,19 @@ impl OldCatalog {
 
     /// Puts the purged tombstones into force again, because the next start replays the entries that they hide.
     pub fn reinstate_purged_tombstones(&mut self) {
-        let purged = std::mem::take(&mut self.purged_tombstones);
-        for (seq, (database, tombstone)) in (self.next_seq()..).zip(purged) {
-            if self.may_reinstate(&database, &tombstone) {
-                self.tombstones
-                    .push((database, Tombstone { seq, ..tombstone }));
+        let mut purged = std::mem::take(&mut self.purged_tombstones);
+        purged.retain(|(database, tombstone)| self.may_reinstate(database, tombstone));
+
+        // A tombstone keeps its number, by which the files show that they are clean, unless a later one has got that.
+        let mut used_seqs: HashSet<u64> = self.tombstones.iter().map(|(_, it)| it.seq).collect();
+        let after_purged = purged.iter().map(|(_, tombstone)| tombstone.seq + 1);
+        let mut free_seq = after_purged.fold(self.next_seq(), u64::max);
+        for (database, mut tombstone) in purged {
+            if !used_seqs.insert(tombstone.seq) {
+                tombstone.seq = free_seq;
+                free_seq += 1;
             }
+            self.tombstones.push((database, tombstone));
         }
     }
 
