@@ -128,6 +128,7 @@ impl StoredSeries {
             since_ns: self.since_ns?,
             is_delivered: self.is_delivered,
             value: "".into(),
+            has_spell_ended: false,
         })
     }
 }

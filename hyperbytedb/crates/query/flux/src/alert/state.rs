@@ -63,6 +63,8 @@ pub(crate) struct SeriesState {
     /// Whether the receiver has accepted a message with this phase.
     pub is_delivered: bool,
     pub value: Name,
+    /// Whether it fires only for a missed spell, of which its value says that it has ended. It is not stored.
+    pub has_spell_ended: bool,
 }
 
 impl SeriesState {
@@ -220,7 +222,9 @@ pub(crate) fn step(
         let seen = observed.get(&**subject).copied();
         let old_phase = before.map_or(Phase::Ok, |before| before.phase);
         let phase = old_phase.next(seen);
-        let is_news = phase != old_phase || is_new_receiver;
+        // The receiver was told that the spell is over, so it must hear if the series goes on firing.
+        let was_spell_over = before.is_some_and(|before| before.has_spell_ended);
+        let is_news = phase != old_phase || is_new_receiver || was_spell_over;
         let has_begun = phase == Phase::Firing && old_phase != Phase::Firing;
 
         let mut after = SeriesState {
@@ -230,14 +234,18 @@ pub(crate) fn step(
                 .map_or(settings.now_ns, |before| before.since_ns),
             is_delivered: !is_news && before.is_some_and(|before| before.is_delivered),
             value: seen.map_or_else(|| "no recent point".into(), |seen| seen.value.clone()),
+            has_spell_ended: false,
         };
         // A spell that goes on is the more urgent news.
-        let missed = seen
-            .filter(|seen| has_begun && !seen.begins)
-            .and_then(|seen| seen.missed.as_ref());
-        if let Some(spell) = missed {
+        if let Some(seen) = seen.filter(|seen| has_begun && !seen.begins)
+            && let Some(spell) = &seen.missed
+        {
             after.since_ns = spell.fired_ns;
-            after.value = message::describe_missed(spell);
+            // A recent hit keeps the series firing, and a new spell would then be no news.
+            if seen.ends {
+                after.value = message::describe_missed(spell);
+                after.has_spell_ended = true;
+            }
         }
 
         series.insert(subject.clone(), after);

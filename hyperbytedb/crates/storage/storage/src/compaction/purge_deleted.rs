@@ -61,7 +61,8 @@ pub(crate) fn next_action(
             let tombstones = tombstones.filter(|tombstone| tombstone.applies_to_file(file));
             tombstones.cloned().collect()
         };
-        let early_seq = inner.early_purge_seq(now_ms);
+        inner.begin_early_purge_if_due(state.monotonic.now());
+        let early_seq = inner.early_purges.covered_seq();
         let is_due_early = |file: &FileHandle, tombstones: &[Arc<DatabaseTombstone>]| {
             is_small(file)
                 && tombstones

@@ -326,8 +326,13 @@ fn clean_up_after_removal(
     announce_purge(state, tables);
 }
 
-/// Wakes the compaction worker if it would otherwise sleep past an early purge.
+/// Records the time of a delete, and wakes the compaction worker if it would otherwise sleep past the early purge.
 fn announce_purge(state: &EngineState, tables: &[WatchedTable]) {
+    let now = state.monotonic.now();
+    for (table, _) in tables {
+        table.read().early_purges.record_delete(now);
+    }
+
     if !state.compaction.polls_for_purges.load(Ordering::SeqCst)
         && tables
             .iter()

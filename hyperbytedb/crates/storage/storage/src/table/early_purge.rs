@@ -3,10 +3,11 @@
 //! A deleted value keeps its type until its file is rewritten. If that type was a mistake, it refuses the correct points
 //! of its sensor meanwhile, and can hide their history. So small files are purged once a burst of deletes has ended.
 //!
-//! A script that deletes once a minute would have its files rewritten and uploaded every minute. A table therefore gets
-//! only one early purge in an hour, unless there is a sign of a wrong type.
+//! A script that deletes once a minute would have its files rewritten and uploaded every minute. The number of a table's
+//! early purges in an hour is therefore limited, and a sign of a wrong type raises the limit.
 
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -14,30 +15,52 @@ use crate::files::FileHandle;
 use crate::table::TableInner;
 
 const MAX_FILE_BYTES: u64 = 1 << 20;
-/// The pause after which a burst of deletes counts as ended, in milliseconds.
-const QUIET_MS: u64 = 30_000;
-/// The time between two early purges of a table that shows no sign of a wrong type, in milliseconds.
-const SPACING_MS: u64 = 3_600_000;
+/// The pause after which a burst of deletes counts as ended.
+const QUIET_TIME: Duration = Duration::from_secs(30);
+const HOUR: Duration = Duration::from_secs(3_600);
+/// Enough for an owner who needs a few attempts to find the wrong value.
+const MAX_PURGES_PER_HOUR: usize = 3;
+/// A sensor that is always refused may have nothing to do with the deletes, so this case has a limit too.
+const MAX_PURGES_PER_HOUR_AFTER_REFUSAL: usize = 12;
 
-/// What a table remembers of its early purges. It is not stored, so a start allows one at once.
+/// What a table remembers of its early purges. It is not stored, so a start renews the allowance.
 #[derive(Default)]
 pub(crate) struct EarlyPurges {
-    last: Mutex<Option<EarlyPurge>>,
+    progress: Mutex<Progress>,
     /// Whether a point was refused for its type since the last one began.
     has_refused_type: AtomicBool,
 }
 
+#[derive(Default)]
+struct Progress {
+    /// The newest tombstone that an early purge has covered.
+    covered_seq: Option<u64>,
+    /// When the early purges of the last hour began.
+    beginnings: Vec<Instant>,
+    /// The deletes since the last early purge.
+    burst: Option<Burst>,
+}
+
 #[derive(Clone, Copy)]
-struct EarlyPurge {
-    /// In milliseconds since 1970.
-    began_ms: u64,
-    /// The newest tombstone that it covers.
-    seq: u64,
+struct Burst {
+    first: Instant,
+    last: Instant,
 }
 
 impl EarlyPurges {
     pub fn record_refused_type(&self) {
         self.has_refused_type.store(true, Ordering::Relaxed);
+    }
+
+    pub fn record_delete(&self, now: Instant) {
+        let mut progress = self.progress.lock();
+        let first = progress.burst.map_or(now, |burst| burst.first);
+        progress.burst = Some(Burst { first, last: now });
+    }
+
+    /// The sequence number up to which tombstones are purged from small files now.
+    pub fn covered_seq(&self) -> Option<u64> {
+        self.progress.lock().covered_seq
     }
 }
 
@@ -53,31 +76,43 @@ impl TableInner {
             .any(|file| is_small(file) && self.has_deletes_in(file))
     }
 
-    /// The sequence number up to which tombstones are purged from small files now. Begins an early purge if one is due.
-    pub(crate) fn early_purge_seq(&self, now_ms: u64) -> Option<u64> {
-        let last_delete_ms = self
-            .tombstones
-            .iter()
-            .map(|entry| entry.definition.tombstone.version.millis())
-            .max()?;
-        let seq = self.tombstones.newest_seq();
-
+    pub(crate) fn begin_early_purge_if_due(&self, now: Instant) {
         let purges = &self.early_purges;
-        let mut last = purges.last.lock();
-        let may_have_wrong_type =
-            purges.has_refused_type.load(Ordering::Relaxed) || self.has_changing_types();
-        let is_allowed = last.is_none_or(|last| {
-            last.seq < seq && (may_have_wrong_type || now_ms.abs_diff(last.began_ms) >= SPACING_MS)
-        });
+        let mut progress = purges.progress.lock();
+        let newest_seq = Some(self.tombstones.newest_seq());
+        if newest_seq <= progress.covered_seq || !self.has_deletes_in_small_file() {
+            progress.burst = None;
+            return;
+        }
 
-        let has_burst_ended = now_ms.saturating_sub(last_delete_ms) >= QUIET_MS;
-        if is_allowed && has_burst_ended && self.has_deletes_in_small_file() {
-            *last = Some(EarlyPurge {
-                began_ms: now_ms,
-                seq,
-            });
+        // Nobody has recorded the deletes from before a start.
+        let burst = *progress.burst.get_or_insert(Burst {
+            first: now,
+            last: now,
+        });
+        // A sensor that is refused cannot wait for deletes that never pause.
+        let has_refused_type = purges.has_refused_type.load(Ordering::Relaxed);
+        let waiting_since = if has_refused_type {
+            burst.first
+        } else {
+            burst.last
+        };
+
+        let age = |time: Instant| now.saturating_duration_since(time);
+        progress.beginnings.retain(|time| age(*time) < HOUR);
+        let allowance = if self.has_changing_types() {
+            usize::MAX
+        } else if has_refused_type {
+            MAX_PURGES_PER_HOUR_AFTER_REFUSAL
+        } else {
+            MAX_PURGES_PER_HOUR
+        };
+
+        if age(waiting_since) >= QUIET_TIME && progress.beginnings.len() < allowance {
+            progress.covered_seq = newest_seq;
+            progress.beginnings.push(now);
+            progress.burst = None;
             purges.has_refused_type.store(false, Ordering::Relaxed);
         }
-        last.map(|last| last.seq)
     }
 }

@@ -115,6 +115,11 @@ impl ManualClocks {
         self.monotonic.advance(Duration::from_nanos(ns as u64));
     }
 
+    /// Moves only the wall clock, as its correction does.
+    pub fn jump(&self, ns: i64) {
+        self.wall.0.fetch_add(ns, Ordering::Relaxed);
+    }
+
     pub fn environment(&self) -> Environment {
         Environment {
             clock: self.wall.clone(),

@@ -151,11 +151,46 @@ fn burst_of_deletes_rewrites_a_small_file_once_although_a_field_has_two_types() 
 }
 
 #[test]
-fn delete_in_every_minute_rewrites_a_small_file_once_until_a_point_is_refused_for_its_type() {
+fn refused_sensor_waits_neither_for_deletes_that_never_pause_nor_for_a_clock_that_was_ahead() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, clocks) = open_with_small_file(directory.path(), false);
+    clocks.jump(DAY);
+    assert!(is_accepted(
+        &engine,
+        "new",
+        SECOND_MONDAY + 2,
+        Value::Text("on".into())
+    ));
+    clocks.jump(-DAY);
+
+    delete_host(&engine, "new");
+    assert!(!is_accepted(&engine, "new", SECOND_MONDAY + 1, float(48.5)));
+
+    assert_eq!(count_rewrites(&engine, &clocks, 1..4, 15), 1);
+    assert!(is_accepted(&engine, "new", SECOND_MONDAY + 1, float(48.5)));
+}
+
+#[test]
+fn sensor_that_is_always_refused_lets_a_script_rewrite_a_small_file_twelve_times_in_an_hour() {
     let directory = tempfile::tempdir().unwrap();
     let (engine, clocks) = open_with_small_file(directory.path(), false);
 
-    assert_eq!(count_rewrites(&engine, &clocks, 0..50, 60), 1);
+    let rewrites: usize = (0..50)
+        .map(|host| {
+            assert!(!is_accepted(&engine, "new", SECOND_MONDAY + 1, float(48.5)));
+            count_rewrites(&engine, &clocks, host..host + 1, 60)
+        })
+        .sum();
+    assert_eq!(rewrites, 12);
+}
+
+#[test]
+fn delete_in_every_minute_rewrites_a_small_file_three_times_until_a_point_is_refused_for_its_type()
+{
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, clocks) = open_with_small_file(directory.path(), false);
+
+    assert_eq!(count_rewrites(&engine, &clocks, 0..50, 60), 3);
 
     assert!(!is_accepted(&engine, "new", SECOND_MONDAY + 1, float(48.5)));
     delete_host(&engine, "new");

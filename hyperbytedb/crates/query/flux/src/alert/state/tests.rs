@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use test_support::random::{SeededRng, seeds_from_env};
 
 use super::*;
+use crate::alert::missed_spell::MissedSpell;
 use crate::alert::snapshot::{Candidates, StoredRun};
 use crate::time::Duration;
 
@@ -278,6 +279,36 @@ fn new_change_or_a_clock_that_is_set_back_ends_the_pause() {
         attempts([100, 200, 0, 1, 2, 3], Delivery::Unconfirmed, i64::MAX),
         [100, 200, 0, 1, 2]
     );
+}
+
+#[test]
+fn last_message_about_a_series_that_still_fires_never_says_that_its_missed_spell_is_over() {
+    let says_over = |levels: [Level; 2]| {
+        let mut observations = levels.map(|level| observe("a", level).unwrap());
+        observations[0].missed = Some(MissedSpell {
+            fired_ns: 0,
+            ended_ns: MINUTE_NS,
+            value: "1".into(),
+        });
+
+        let mut state = AlertState::empty(bucket());
+        let mut verdicts = Vec::new();
+        for (minute, seen) in (2..).zip(observations) {
+            let transition = step(&state, &[seen], &settings(minute * MINUTE_NS));
+            verdicts.extend(
+                transition
+                    .message
+                    .map(|message| message.text.contains("until")),
+            );
+            state = transition.state;
+            state.settle(Delivery::Accepted);
+        }
+        verdicts
+    };
+
+    assert_eq!(says_over([Level::Rising, Level::High]), [false]);
+    assert_eq!(says_over([Level::Low, Level::Rising]), [true, false]);
+    assert_eq!(says_over([Level::Low, Level::High]), [true, false]);
 }
 
 #[test]
