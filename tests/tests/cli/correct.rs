@@ -231,6 +231,32 @@ fn integers_that_move_into_a_field_of_floats_become_floats_and_the_undo_restores
 }
 
 #[test]
+fn integers_that_move_stay_integers_if_only_another_policy_has_floats_there() {
+    let home = Home::new("fan speed=1200i 1\nold rpm=1300i 2");
+    let client = home.node.client();
+    client.run("CREATE RETENTION POLICY year ON d DURATION INF REPLICATION 1");
+    execute(&client, "SELECT speed * 0.5 AS rpm INTO year.fan FROM fan");
+    execute(&client, "SELECT speed * 0.5 AS rpm INTO year.new FROM fan");
+
+    home.apply(
+        "UPDATE autogen.fan SET rpm::field = speed, speed = NULL",
+        "field",
+    );
+    home.apply("UPDATE old SET _name = 'new'", "measurement");
+
+    client.write("d", "fan rpm=1400i 3\nnew rpm=1500i 3");
+    assert_eq!(client.rows("d", "SELECT rpm FROM year.fan").len(), 1);
+    assert_eq!(
+        client.rows("d", "SELECT rpm FROM fan"),
+        [[1, 1200], [3, 1400]]
+    );
+    assert_eq!(
+        client.rows("d", "SELECT rpm FROM new"),
+        [[2, 1300], [3, 1500]]
+    );
+}
+
+#[test]
 fn field_that_has_become_a_tag_selects_its_points_after_the_advised_purge() {
     let home = Home::new("m room=\"hall\",v=1 1\nm room=\"attic\",v=2 2");
     let selected = || {

@@ -3,6 +3,7 @@
 mod accept_loss;
 mod corrections;
 mod model;
+mod older_backups;
 mod refusals;
 
 use std::fs;

@@ -111,7 +111,7 @@ fn database_is_restored_from_the_intact_files_of_a_damaged_backup() {
 }
 
 #[test]
-fn file_with_a_bad_sector_is_skipped_by_a_restore_and_listed_by_the_verification() {
+fn file_with_a_bad_sector_is_skipped_by_a_restore_but_not_called_corrupt_by_the_verification() {
     let old = BackedUpNode::new();
     fs::remove_file(old.backup_file("missing")).unwrap();
     let mut new = Sandbox::new();
@@ -126,7 +126,7 @@ fn file_with_a_bad_sector_is_skipped_by_a_restore_and_listed_by_the_verification
 
     let (_, output) = new.run_with_config(&["backup", "verify", &old.place]);
     assert!(
-        output.contains("(Input/output error) (stored as"),
+        output.contains("not checked: ") && output.contains("1 of 3 files are corrupt"),
         "{output}"
     );
     old.restore_with_advised_flag(&new, &[]);

@@ -15,7 +15,7 @@ use serde_json::json;
 use services::write::{WriteDestination, WriteError, WriteService};
 use storage::correction::StepTarget;
 use storage::merging::{MergeFindings, MergeReport};
-use storage::{DatabasePin, Engine, PolicyName, Version};
+use storage::{DatabasePin, Engine, PolicyName};
 use tokio::runtime::Handle;
 
 use super::backup::{check_exists, storage_error};
@@ -32,7 +32,6 @@ struct MergeTarget {
     has_database: bool,
     has_policy: bool,
     assumed_duration_ns: i64,
-    replaces_below: Version,
 }
 
 impl MergeTarget {
@@ -49,12 +48,6 @@ impl MergeTarget {
             .ok_or_else(|| {
                 HttpError::Parameter("duration_ns must be a number of nanoseconds".into())
             })?;
-        let replaces_below = parameters
-            .get("replace_below")
-            .unwrap_or("0")
-            .parse()
-            .map(Version)
-            .map_err(|_| HttpError::Parameter("replace_below must be a version".into()))?;
 
         let now_ns = engine.now_ns();
         Ok(engine.with_schema(|schema| {
@@ -65,7 +58,6 @@ impl MergeTarget {
                 has_database: database.is_some(),
                 has_policy: database.is_some_and(|database| database.policy(Some(policy)).is_ok()),
                 assumed_duration_ns,
-                replaces_below,
             }
         }))
     }
@@ -140,12 +132,7 @@ impl Merge {
             policy: &target.policy,
         };
         self.engine
-            .retain_missing_values(
-                policy,
-                target.assumed_duration_ns,
-                target.replaces_below,
-                batch,
-            )
+            .retain_missing_values(policy, target.assumed_duration_ns, batch)
             .map_err(storage_error)
     }
 

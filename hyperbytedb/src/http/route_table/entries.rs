@@ -523,8 +523,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         description: "Used by [`restore --merge`](backup.md#get-points-back). The body has points as columnar MessagePack, \
         with times in nanoseconds, and may be empty. The node looks up each value in `db` and `rp`, following renames. \
         With `apply=true`, it stores the values that it lacks. Otherwise it changes nothing, and the policy need not \
-        exist; `duration_ns` then says how long it would keep points. \
-        `repair` adds `replace_below`, with which the node also lacks a value if its own has a lower version than that.\n\n\
+        exist; `duration_ns` then says how long it would keep points.\n\n\
         | Member | Meaning |\n\
         |---|---|\n\
         | `database`, `has_policy` | The current name of the database, or `null`, and whether it has the policy. |\n\

@@ -183,6 +183,19 @@ fn repeated_undo_says_when_the_file_was_used_and_whether_anything_was_left() {
 }
 
 #[test]
+fn repeated_undo_of_a_delete_says_that_a_point_which_was_renamed_since_has_both_names() {
+    let home = Home::new("m,h=a v=85 1\nm,h=a v=1 2");
+    home.apply("DELETE FROM m WHERE v = 85", "undo");
+    tools::run(&mut home.undo("undo"));
+    home.apply("UPDATE m SET h = 'b'", "rename");
+
+    let output = tools::run(&mut home.undo("undo"));
+
+    assert!(output.contains("exists under both names"), "{output}");
+    home.assert_values("m,h=a v=85 1\nm,h=b v=85 1\nm,h=b v=1 2");
+}
+
+#[test]
 fn trial_on_a_restored_copy_leaves_the_file_as_it_is_for_the_original() {
     let home = Home::new("m,h=a v=1 1");
     home.apply(SCALE, "undo");

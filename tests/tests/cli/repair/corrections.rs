@@ -2,10 +2,8 @@
 
 use std::fs;
 
-use process_tests::http_faults::HttpFaultProxy;
-use process_tests::{advice, wait};
+use process_tests::wait;
 
-use super::accept_loss::printed_merge;
 use super::{Home, TIMEOUT, corrupt, files_of};
 
 /// A node whose older backup has a spike and an old name, which were corrected before the newer one.
@@ -91,34 +89,16 @@ fn home_after_a_partial_compaction() -> Home {
 }
 
 #[test]
-fn spike_that_a_given_up_file_uncovers_gets_its_corrected_value_but_a_later_write_stays() {
-    for is_interrupted in [false, true] {
-        let home = home_after_a_partial_compaction();
-        corrupt(&home.file("m"));
-        home.node.client().write("d", "m v=40 1");
+fn spike_that_a_given_up_file_uncovers_is_announced_and_a_later_write_stays() {
+    let home = home_after_a_partial_compaction();
+    corrupt(&home.file("m"));
+    home.node.client().write("d", "m v=40 1");
 
-        if is_interrupted {
-            let refuse_merge = |head: &str, _: &[u8]| {
-                head.starts_with("POST /api/v1/merge")
-                    .then_some(("400 Bad Request", "stop"))
-            };
-            let proxy =
-                HttpFaultProxy::with_interceptor(home.node.address(), 0, Box::new(refuse_merge));
-            let arguments = ["repair", "--from", &home.place(), "--accept-loss"];
-            let mut repair = home.sandbox.command(&arguments);
-            let output = repair.args(["--url", &proxy.url()]).output().unwrap();
+    let output = accept_loss(&home);
 
-            let merge = printed_merge(&String::from_utf8(output.stdout).unwrap());
-            let proxy_address = proxy.url().replace("http://", "");
-            let merge = merge.replace(&proxy_address, home.node.address());
-            advice::follow(&merge, "hyperbytedb restore");
-        } else {
-            accept_loss(&home);
-        }
-
-        let query = "SELECT v FROM m WHERE time <= 1";
-        assert_eq!(home.node.client().rows("d", query), [[0, 20], [1, 40]]);
-    }
+    assert!(output.contains("check those times afterwards"), "{output}");
+    let query = "SELECT v FROM m WHERE time <= 1";
+    assert_eq!(home.node.client().rows("d", query), [[0, 9999], [1, 40]]);
 }
 
 #[test]

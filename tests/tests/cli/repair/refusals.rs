@@ -3,9 +3,31 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
-use process_tests::{Cluster, advice};
+use process_tests::{Cluster, advice, tests_path, tools};
 
 use super::{Home, corrupt, files_of};
+use crate::influx::assert_failure;
+
+#[test]
+fn passing_read_error_of_the_backup_gives_nothing_up() {
+    let home = Home::new("m v=1 1");
+    home.back_up();
+    corrupt(&home.file("m"));
+    let source = tests_path("tests/storage/read_errors/bad_sector.c");
+    let library = tools::compile_library(&source, home.sandbox.path());
+    let arguments = ["repair", "--from", &home.place(), "--accept-loss"];
+
+    let mut repair = home.sandbox.command(&arguments);
+    repair
+        .args(["--url", home.node.url()])
+        .env("LD_PRELOAD", library)
+        .env("BAD_FILE", &files_of(home.place().as_ref(), "m")[0])
+        .env("PASSING_FAULT", home.sandbox.path().join("never"));
+    assert_failure(&mut repair, 1, "Input/output error");
+
+    home.expect(&arguments, 0, &["put back: "]);
+    home.assert_is_healthy_with(&["m v=1 1"]);
+}
 
 #[test]
 fn location_without_readable_backups_of_this_node_gives_nothing_up() {

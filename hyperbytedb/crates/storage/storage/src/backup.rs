@@ -6,6 +6,7 @@ mod recover;
 mod restore;
 mod restore_from_bucket;
 
+pub use crate::damage::find_bad_sector;
 pub use crate::files::ChecksumWriter;
 pub use old_files::{OldFile, OldFileKind, cataloged_paths, is_set_aside, list_old_files};
 pub use recover::{
@@ -29,7 +30,7 @@ use crate::catalog::migration::Migration;
 use crate::catalog::organization::Organization;
 use crate::catalog::record::{ColumnDef, LastRun, TableName, Tombstone, User};
 use crate::clock::Version;
-use crate::damage::verify_file;
+use crate::damage::compare_with_entry;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
 use crate::files::{FileHandle, LocalStore};
@@ -360,11 +361,11 @@ fn last_runs(schema: &Schema, is_selected: impl Fn(&str) -> bool) -> Vec<LastRun
     .collect()
 }
 
-/// Verifies a copied file. Says whether it is missing, is corrupt or has a bad sector; `None` if it is intact. If the
-/// file has no checksums, only its length is checked.
+/// Verifies a copied file. Returns a description of the corruption, or `None` if the file is intact. If the file has no
+/// checksums, only its length is checked.
 ///
 /// # Errors
-/// When the file cannot be read for a reason that says nothing about it, such as a lack of permission or an absent disk.
+/// When the file cannot be read, which says nothing about its contents.
 pub fn verify_copy(directory: &Path, file: &FileEntry) -> Result<Option<String>> {
-    verify_file(&LocalStore::open_read_only(directory)?, file)
+    compare_with_entry(&LocalStore::open_read_only(directory)?, file)
 }

@@ -36,7 +36,12 @@ pub(crate) fn find_damage(
     file: &FileEntry,
     is_suspect: bool,
 ) -> Result<Option<Damage>> {
-    if let Some(reason) = verify_file(data.store(), file)? {
+    let reason = compare_with_entry(data.store(), file).or_else(|error| {
+        find_bad_sector(&data.local_path(file))
+            .map(Some)
+            .ok_or(error)
+    })?;
+    if let Some(reason) = reason {
         return Ok(Some(Damage {
             reason,
             is_replaceable: true,
@@ -57,31 +62,28 @@ pub(crate) fn find_damage(
     }
 }
 
-/// Says whether a file of a node or of a backup is missing, has a bad sector, or differs from the length and the
-/// checksums of its entry; `None` if it is intact.
+/// Describes a file that fails with an I/O error; `None` for any other.
 ///
-/// # Errors
-/// When the file cannot be read for a reason that says nothing about it, such as a lack of permission or an absent disk.
-pub(crate) fn verify_file(store: &LocalStore, file: &FileEntry) -> Result<Option<String>> {
-    match compare_with_entry(store, file) {
-        _ if store.lacks(&file.path) => Ok(Some(MISSING.to_string())),
-        Err(_) if has_bad_sector(&store.path(&file.path)) => Ok(Some(
-            "the disk cannot read it (Input/output error)".to_string(),
-        )),
-        result => result,
-    }
-}
-
-/// A disk that was pulled out fails with the same error as a bad sector, but for its directories too.
-fn has_bad_sector(path: &Path) -> bool {
+/// A network share may give the same error for a moment, so this is no reason to discard the copy in a backup.
+#[must_use]
+pub fn find_bad_sector(path: &Path) -> Option<String> {
+    // A disk that was pulled out fails with the same error as a bad sector, but for its directories too.
     let is_listable = |directory: &Path| {
         fs::read_dir(directory).is_ok_and(|mut entries| entries.all(|entry| entry.is_ok()))
     };
-    is_lost(path) && path.parent().is_some_and(is_listable)
+    let has_bad_sector = is_lost(path) && path.parent().is_some_and(is_listable);
+    has_bad_sector.then(|| "the disk cannot read it (Input/output error)".to_string())
 }
 
-fn compare_with_entry(store: &LocalStore, file: &FileEntry) -> Result<Option<String>> {
-    let reader = store.open_file(&file.path)?;
+/// Says whether a file is missing, or differs from the length and the checksums of its entry; `None` if it is intact.
+///
+/// # Errors
+/// When the file cannot be read, which says nothing about its contents.
+pub(crate) fn compare_with_entry(store: &LocalStore, file: &FileEntry) -> Result<Option<String>> {
+    let reader = match store.open_file(&file.path) {
+        _ if store.lacks(&file.path) => return Ok(Some(MISSING.to_string())),
+        reader => reader?,
+    };
 
     let read_error = |error| StorageError::io("cannot read file", store.path(&file.path), error);
     let length = reader.length().map_err(read_error)?;

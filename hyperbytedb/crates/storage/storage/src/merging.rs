@@ -4,9 +4,6 @@
 //! since the node cannot tell a deliberate delete from a mistake. The lookup takes no lock. A single node stores the
 //! missing values with a version that it has reserved before, so a client's simultaneous write wins. A cluster does not,
 //! because a reservation there needs all members.
-//!
-//! A file that `repair` gives up may uncover the values that it had overwritten. The node's own backup has their
-//! successors, so that merge also replaces different values whose versions are lower than the backup's.
 
 mod findings;
 
@@ -17,7 +14,6 @@ use points::{Batch, TimeSpan};
 
 pub use self::findings::{MAX_LISTED_SERIES, MergeFindings, MergeReport, MissingValues};
 use crate::catalog::record::PolicyName;
-use crate::clock::Version;
 use crate::error::Result;
 use crate::migration::{
     ExpectedField, ExpectedSeries, OriginClassifier, ValueOutcome, expected_by_measurement,
@@ -40,10 +36,8 @@ pub(crate) fn retain_missing(
     state: &EngineState,
     policy: PolicyName<'_>,
     assumed_duration_ns: i64,
-    replaces_below: Version,
     batch: &mut Batch,
 ) -> Result<MergeFindings> {
-    let replaces_below = spare_later_migration(state, replaces_below);
     let (tables, cutoff) = resolve_names(state, policy, assumed_duration_ns, batch);
 
     let mut findings = MergeFindings::default();
@@ -53,9 +47,6 @@ pub(crate) fn retain_missing(
         .map(|table| vec![vec![false; table.rows()]; table.fields.len()])
         .collect();
     for (measurement, mut series) in expected_by_measurement(batch) {
-        for expected in series.values_mut().flatten() {
-            expected.replaces_below = replaces_below;
-        }
         if let Some(table) = tables.get(measurement) {
             look_up(state, table, cutoff, &mut series)?;
         }
@@ -77,16 +68,6 @@ pub(crate) fn retain_missing(
         }
     }
     Ok(findings)
-}
-
-/// A migration writes with low versions, so its values may be newer than a backup although they seem older.
-fn spare_later_migration(state: &EngineState, replaces_below: Version) -> Version {
-    let schema = state.schema.read();
-    let migration = schema.migration.as_ref();
-    if migration.is_some_and(|it| it.closed.is_none_or(|closed| closed >= replaces_below)) {
-        return Version::ZERO;
-    }
-    replaces_below
 }
 
 /// A query reads a field in one type, so values of another type can hide the node's without overwriting them.

@@ -343,7 +343,8 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
     let files = format_count(seen.len() as u64, "file");
     match corrupt_count {
         0 if unreadable_count > 0 => Err(format!(
-            "{unreadable_count} of {files} cannot be read, and may well be intact: correct the cause, and verify again"
+            "{unreadable_count} of {files} cannot be read, and may well be intact: correct the cause, and verify again. \
+             For a bad sector, see \"If `verify` fails\" in docs/backup.md"
         )
         .into()),
         0 => {
@@ -363,10 +364,10 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
     }
 }
 
-/// Checks a file in a store, and says whether it is missing, is corrupt or has a bad sector.
+/// Checks a file in a store and returns a description of any corruption.
 ///
 /// # Errors
-/// When the bucket is unreachable, or the file cannot be read for another reason, which does not mean that it is corrupt.
+/// When the bucket is unreachable or the file cannot be read, which does not mean that it is corrupt.
 pub fn find_corruption_in_store(
     store: &FileStore,
     key: &str,

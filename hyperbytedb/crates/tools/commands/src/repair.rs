@@ -87,7 +87,7 @@ fn repair(command: &RepairCommand, config: &Config) -> Result<(), CommandError> 
     }
 
     for loss in &losses {
-        print(&report::describe(loss));
+        print(&report::describe(command, loss));
     }
     check_may_give_up(&losses, backups.as_ref())?;
     if !command.accept_loss {
@@ -169,6 +169,11 @@ fn merge_older_files(
         let Some(source) = source else {
             continue;
         };
+
+        if source.is_superseded {
+            print(&report::not_merged(file, source));
+            continue;
+        }
 
         match backups.merge(source, file, connection) {
             Ok(count) => print(&format!(

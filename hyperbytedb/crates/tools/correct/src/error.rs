@@ -131,10 +131,14 @@ pub enum TimeSlip {
     )]
     OffsetWithoutUnit(i64),
     #[error(
-        "time is compared with {duration}, which counts from 1970; write now() - {duration}, or '{literal}' if you do \
+        "time is compared with {duration}, which counts from 1970; write now() - {age}, or '{literal}' if you do \
          mean that time"
     )]
-    DurationWithoutNow { duration: String, literal: String },
+    DurationWithoutNow {
+        duration: String,
+        age: String,
+        literal: String,
+    },
 }
 
 /// Why the statement cannot be applied to one point.

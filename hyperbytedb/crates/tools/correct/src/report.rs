@@ -252,7 +252,8 @@ pub fn earlier_undo(time_ns: Option<i64>) -> String {
     let time = time_ns.map_or_else(String::new, |time| format!(", at {}", format_time(time)));
     format!(
         "Note: This file was used for an undo before{time}. Every undo restores the values that have the corrected \
-         contents, even if somebody has made the same correction again since."
+         contents, even if somebody has made the same correction again since. It also restores each removed point \
+         again, so one that has been renamed since then exists under both names."
     )
 }
 

@@ -3,7 +3,6 @@
 use points::Batch;
 
 use crate::catalog::record::PolicyName;
-use crate::clock::Version;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::merging::{self, MergeFindings};
@@ -13,7 +12,7 @@ impl Engine {
     /// still forwards writes. `policy` has the current name of its database.
     ///
     /// If the policy does not exist, the node lacks all values, and `assumed_duration_ns` (0 = forever) decides which
-    /// of them have expired. The node also counts as lacking a value if it has another with a version below `replaces_below`.
+    /// of them have expired.
     ///
     /// # Errors
     /// When a file is missing or corrupt, or a cluster node knows that it lacks points. It cannot tell then which
@@ -22,19 +21,12 @@ impl Engine {
         &self,
         policy: PolicyName<'_>,
         assumed_duration_ns: i64,
-        replaces_below: Version,
         batch: &mut Batch,
     ) -> Result<MergeFindings> {
         if self.state.replication.source.is_some() {
             self.check_nothing_missing()?;
         }
 
-        merging::retain_missing(
-            &self.state,
-            policy,
-            assumed_duration_ns,
-            replaces_below,
-            batch,
-        )
+        merging::retain_missing(&self.state, policy, assumed_duration_ns, batch)
     }
 }

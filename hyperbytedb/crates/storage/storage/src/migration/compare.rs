@@ -74,8 +74,6 @@ pub(crate) struct ExpectedField<'a> {
     pub position: (usize, usize),
     /// The outcome for each row of the range; `None` if the value is equal on both sides, or null.
     pub outcomes: Vec<Option<ValueOutcome>>,
-    /// A different value counts as missing if its version is lower than this.
-    pub replaces_below: Version,
     matches: FieldMatches,
 }
 
@@ -168,7 +166,6 @@ pub(crate) fn expected_by_measurement(batch: &Batch) -> BTreeMap<&str, ExpectedS
                         .clone()
                         .map(|row| field.is_present(row).then_some(ValueOutcome::Missing))
                         .collect(),
-                    replaces_below: Version::ZERO,
                     matches: FieldMatches {
                         id: field_id(&key, &field.name),
                         ..FieldMatches::default()
@@ -271,9 +268,6 @@ impl ExpectedField<'_> {
             *outcome = match values.max() {
                 None => continue,
                 Some((_, true)) => None,
-                Some((version, false)) if version < self.replaces_below => {
-                    Some(ValueOutcome::Missing)
-                }
                 Some((version, false)) => match classifier.classify(version) {
                     ValueOrigin::Migrated => Some(ValueOutcome::Different),
                     ValueOrigin::Client => Some(ValueOutcome::ChangedByClient),

@@ -2,7 +2,7 @@
 
 use points::Batch;
 use points::line_protocol::{DecodeOptions, decode};
-use storage::{Engine, PolicyName, Version};
+use storage::{Engine, PolicyName};
 
 use crate::common::{open, write};
 
@@ -17,9 +17,7 @@ fn look_up(engine: &Engine, mut batch: Batch) -> (Vec<i64>, u64) {
         database: "db",
         policy: "autogen",
     };
-    let findings = engine
-        .retain_missing_values(policy, 0, Version::ZERO, &mut batch)
-        .unwrap();
+    let findings = engine.retain_missing_values(policy, 0, &mut batch).unwrap();
 
     let mut times: Vec<i64> = batch
         .tables

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use storage::backup::recover;
 use storage::migration::{MigrationStep, RunRecord, SourceLink, VerifyScope};
 use storage::{
-    Engine, EngineConfig, MeasurementScope, MigratedWrite, PolicyName, SchemaChange,
-    SeriesPredicate, TimeSpan, Version, WriteOptions, WriteOrigin, WriteRequest,
+    Engine, EngineConfig, MeasurementScope, MigratedWrite, SchemaChange, SeriesPredicate, TimeSpan,
+    Version, WriteOptions, WriteOrigin, WriteRequest,
 };
 
 use crate::common::{VisibleValues, batch, block_on, float, visible_values, write};
@@ -248,23 +248,4 @@ fn rebuild_does_not_apply_a_purged_delete_to_the_values_of_a_later_migration() {
             .all(|(key, value)| stored.get(key) == Some(value)),
         "{stored:?}"
     );
-}
-
-#[test]
-fn merge_of_a_repair_replaces_a_migrated_value_only_if_the_migration_preceded_the_backup() {
-    let (_home, engine) = Home::new();
-    let before = engine.next_version();
-    migrate_one_value(&engine);
-    let after = engine.next_version();
-
-    let replaced_count = |replaces_below| {
-        let policy = PolicyName {
-            database: "db",
-            policy: "autogen",
-        };
-        let mut points = batch("m", &[("a", 1, &[("v", float(2.0))])]);
-        let findings = engine.retain_missing_values(policy, 0, replaces_below, &mut points);
-        findings.unwrap().missing()
-    };
-    assert_eq!([before, after].map(replaced_count), [0, 1]);
 }

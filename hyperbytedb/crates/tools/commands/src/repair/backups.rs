@@ -1,5 +1,6 @@
 //! Looks in the backups of a location for the damaged files, and for other files with their points.
 
+use std::cmp::Reverse;
 use std::collections::HashSet;
 use std::path::Path;
 
@@ -8,7 +9,7 @@ use client::output::{CommandError, warn};
 use client::progress::ProgressDisplay;
 use config::Config;
 use file_store::StoreError;
-use storage::{CatalogId, DamageReport, DamagedFile, FileEntry, TableName, Version};
+use storage::{CatalogId, DamageReport, DamagedFile, FileEntry, TableName};
 
 use crate::backup::{StoredBackup, find_corruption, find_corruption_in_store, list_backup_names};
 use crate::restore::merge_table;
@@ -30,9 +31,9 @@ pub(super) struct MergeSource {
     pub taken_ns: i64,
     /// Whether there is a newer backup, whose files of those times are damaged.
     pub is_outdated: bool,
-    /// Set if giving up the file may uncover values that it had overwritten. A value of the node with a lower version was
-    /// there when the backup was taken, so the backup has it or its successor.
-    pub replaces_below: Option<Version>,
+    /// Whether there is a newer backup that has nothing to add. The points of this one may then have been removed on
+    /// purpose, so only the owner can decide to merge them.
+    pub is_superseded: bool,
     /// The name that the table has in the backup.
     pub table: TableName,
 }
@@ -66,6 +67,9 @@ impl Backups {
             self.stored.push(backup);
         }
 
+        // Names begin with the time of the clock, which may have been wrong. Versions rise even then.
+        self.stored
+            .sort_by_key(|backup| Reverse(backup.manifest.version));
         self.lineage = damage.lineage;
         Ok(())
     }
@@ -118,26 +122,24 @@ impl Backups {
         Ok(None)
     }
 
-    /// The node's newest backup in which the files of a damaged file's times are intact, unless it has nothing to add.
-    ///
-    /// An older backup could then add only what was deleted or corrected between the two.
+    /// The node's newest backup that has other files of a damaged file's times than the node, and has all of them intact.
     pub fn find_merge_source(
         &self,
         file: &DamagedFile,
     ) -> Result<Option<MergeSource>, CommandError> {
         let mut corrupt_keys = HashSet::new();
         let mut is_outdated = false;
+        let mut is_superseded = false;
         for backup in self.own_backups() {
             let manifest = &backup.manifest;
             let database = manifest
                 .databases
                 .iter()
                 .find(|database| database.stored_name() == file.stored_name.database);
-            let database = match (database, &manifest.database) {
-                (Some(database), _) => database,
+            let Some(database) = database else {
                 // The backup of another database says nothing about this one.
-                (None, Some(_)) => continue,
-                (None, None) => return Ok(None),
+                is_superseded |= manifest.database.is_none();
+                continue;
             };
 
             let files: Vec<&FileEntry> = manifest
@@ -152,19 +154,19 @@ impl Backups {
                 .iter()
                 .all(|other| file.overlapping_paths.contains(&other.path))
             {
-                return Ok(None);
+                is_superseded = true;
+                continue;
             }
 
             // Such a copy passes its checksums, but is as damaged as the node's.
             let has_same_damage =
                 !file.is_replaceable && files.iter().any(|other| is_same_file(other, &file.entry));
             if !has_same_damage && self.are_intact(backup, &files, &mut corrupt_keys)? {
-                let newest_version = files.iter().map(|other| other.max_version).max();
                 return Ok(Some(MergeSource {
                     backup: backup.name.clone(),
                     taken_ns: manifest.taken_ns,
                     is_outdated,
-                    replaces_below: newest_version.filter(|_| file.overlaps_older_file),
+                    is_superseded,
                     table: database.current_table_name(&file.stored_name),
                 }));
             }
@@ -231,7 +233,6 @@ impl Backups {
             &file.stored_name,
             &file.present_name,
             file.entry.time_span(),
-            source.replaces_below,
             connection,
         )
     }

@@ -41,7 +41,7 @@ pub(super) fn summary(verified: &VerifiedFiles, damaged_count: usize) -> String 
 }
 
 /// Describes a file that cannot be put back, with all that its owner should know before giving it up.
-pub(super) fn describe(Loss { file, source }: &Loss) -> String {
+pub(super) fn describe(command: &RepairCommand, Loss { file, source }: &Loss) -> String {
     let name = &file.present_name;
     let table = [&name.database, &name.policy, &name.measurement]
         .map(|part| quote_ident(part))
@@ -55,7 +55,15 @@ pub(super) fn describe(Loss { file, source }: &Loss) -> String {
         ),
     ];
 
-    if let Some(source) = source {
+    if let Some(source) = source.as_ref().filter(|source| source.is_superseded) {
+        lines.push(format!(
+            "The backup {} has older files of those times, but a newer backup has nothing to add, so --accept-loss \
+             merges nothing. Those points may have been deleted or corrected on purpose. Once the file is given up, this \
+             command lists them, and with --apply it brings them back:",
+            source.backup
+        ));
+        lines.push(merge_command(command, file, source).trim_end().to_string());
+    } else if let Some(source) = source {
         lines.push(format!(
             "The backup {} has older files of those times, which --accept-loss merges. Points that were deleted or \
              corrected since that backup would return with them.",
@@ -70,7 +78,8 @@ pub(super) fn describe(Loss { file, source }: &Loss) -> String {
     }
     if file.overlaps_older_file {
         lines.push(
-            "An older file overlaps it, so values that it has overwritten may reappear."
+            "An older file overlaps it, so values that it has overwritten may reappear, even those that were corrected \
+             before a backup. The repair does not replace them, so check those times afterwards, and correct what is wrong."
                 .to_string(),
         );
     }
@@ -86,6 +95,13 @@ pub(super) fn describe(Loss { file, source }: &Loss) -> String {
         lines.push(format!("Orphans may have some of its points: {MANUAL}."));
     }
     lines.join("\n  ") + "\n"
+}
+
+pub(super) fn not_merged(file: &DamagedFile, source: &MergeSource) -> String {
+    format!(
+        "not merged: the times of {}, from the backup {}. To see what it has, run the command that was printed above\n",
+        file.entry.path, source.backup
+    )
 }
 
 pub(super) fn advise_accepting(command: &RepairCommand, losses: &[Loss]) -> String {
@@ -107,7 +123,9 @@ pub(super) fn advise_accepting(command: &RepairCommand, losses: &[Loss]) -> Stri
 pub(super) fn merge_commands(command: &RepairCommand, losses: &[Loss]) -> String {
     let commands: Vec<String> = losses
         .iter()
-        .filter_map(|loss| Some(merge_command(command, &loss.file, loss.source.as_ref()?)))
+        .filter_map(|loss| Some((&loss.file, loss.source.as_ref()?)))
+        .filter(|(_, source)| !source.is_superseded)
+        .map(|(file, source)| merge_command(command, file, source))
         .collect();
     if commands.is_empty() {
         return String::new();
@@ -135,12 +153,12 @@ fn merge_command(command: &RepairCommand, file: &DamagedFile, source: &MergeSour
         format!("--start {}", rfc3339(file.entry.min_time)),
         format!("--end {}", rfc3339(file.entry.max_time)),
     ]);
-    if let Some(version) = source.replaces_below {
-        options.push(format!("--replace-below {}", version.0));
+    if !source.is_superseded {
+        options.push("--apply".to_string());
     }
 
     let mut text = format!(
-        "  hyperbytedb restore --merge {} --apply{}\n",
+        "  hyperbytedb restore --merge {}{}\n",
         options.join(" "),
         command.shared_options()
     );

@@ -8,7 +8,7 @@ use client::output::{CommandError, format_bytes, format_count, format_time, prin
 use client::progress::ProgressDisplay;
 use file_store::StoreError;
 use storage::FileEntry;
-use storage::backup::{Manifest, verify_copy};
+use storage::backup::{Manifest, find_bad_sector, verify_copy};
 
 use crate::backup::{StoredBackup, find_corruption_in_store};
 use crate::store::FileStore;
@@ -143,9 +143,10 @@ fn fetch_file(
     let destination = directory.join(&file.path);
     fs::create_dir_all(destination.parent().unwrap_or(directory))?;
     let failure = match fetch(store, key, &destination) {
-        Ok(()) => match verify_copy(directory, file)? {
-            None => return Ok(None),
-            Some(damage) => format!(
+        Ok(()) => match verify_copy(directory, file) {
+            Ok(None) => return Ok(None),
+            Err(error) => error.to_string(),
+            Ok(Some(damage)) => format!(
                 "its new copy {} is damaged: {damage}",
                 destination.display()
             ),
@@ -157,10 +158,14 @@ fn fetch_file(
     }
 
     // The fault may also lie with the disk that receives the file, or with the network.
-    match find_corruption_in_store(store, key, file) {
-        Ok(Some(damage)) => Ok(Some(damage)),
-        Ok(None) | Err(_) => Err(format!("{}: {failure}", file.path).into()),
-    }
+    let damage = match (find_corruption_in_store(store, key, file), store) {
+        (Ok(damage), _) => damage,
+        (Err(_), FileStore::Directory(root)) => find_bad_sector(&root.join(key)),
+        (Err(_), FileStore::Bucket(_)) => None,
+    };
+    damage
+        .map(Some)
+        .ok_or_else(|| format!("{}: {failure}", file.path).into())
 }
 
 /// The number of a file's rows, and the times of the first and the last one.

@@ -18,7 +18,7 @@ use config::Config;
 use points::TimeSpan;
 use storage::backup::Manifest;
 use storage::merging::MergeFindings;
-use storage::{Engine, Table, TableName, Version};
+use storage::{Engine, Table, TableName};
 
 pub(super) use self::options::MergeOptions;
 use self::options::{SelectedDatabase, Selection};
@@ -179,8 +179,7 @@ fn warn_of_interruption(applies: bool) {
 }
 
 /// Merges a time range of one table of a backup into a policy that the node has. `stored_name` finds the table in the
-/// backup, and `present_name` on the node, whose values with versions below `replaces_below` lose. Returns the number of
-/// values that were stored.
+/// backup, and `present_name` on the node. Returns the number of values that were added.
 ///
 /// # Errors
 /// When the merge fails. If it has only skipped corrupt files of the backup, the error is a `PartialFailure`.
@@ -190,10 +189,9 @@ pub(crate) fn merge_table(
     stored_name: &TableName,
     present_name: &TableName,
     time: TimeSpan,
-    replaces_below: Option<Version>,
     connection: &Connection,
 ) -> Result<u64, CommandError> {
-    let selection = Selection::of_time(time, replaces_below);
+    let selection = Selection::of_time(time);
     let mut snapshot = Snapshot::of_backup(store, backup);
     let manifest = &mut snapshot.manifest;
     manifest.tables.retain(|table| table.name == *stored_name);
@@ -208,7 +206,7 @@ pub(crate) fn merge_table(
     } = present_name;
     let mut sender = MergeSender::new(connection, &sources, &selection)?;
     let path = merge_path(database, policy, 0, true);
-    sender.set_path(path)?;
+    sender.points.set_path(path)?;
     for table in source.engine.with_schema(|schema| schema.tables(None)) {
         sender.send_table(&source.engine, &table, measurement)?;
     }
@@ -244,13 +242,6 @@ impl<'a> MergeSender<'a> {
         })
     }
 
-    fn set_path(&mut self, mut path: String) -> Result<(), CommandError> {
-        if let Some(Version(version)) = self.selection.replaces_below {
-            path += &format!("&replace_below={version}");
-        }
-        Ok(self.points.set_path(path)?)
-    }
-
     /// Sends the tables of a database's policies to the node's database `name`. Returns the findings by policy.
     fn send_database(
         &mut self,
@@ -262,7 +253,7 @@ impl<'a> MergeSender<'a> {
         let mut findings = BTreeMap::new();
         for policy in &database.policies {
             let path = merge_path(name, &policy.name, policy.duration_ns, applies);
-            self.set_path(path)?;
+            self.points.set_path(path)?;
 
             for OpenSnapshot { engine, .. } in sources {
                 let tables =

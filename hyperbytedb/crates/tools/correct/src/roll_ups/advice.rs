@@ -78,6 +78,14 @@ impl Advice {
         for (target, preparation) in &self.preparations {
             lines.extend(describe_preparation(target, preparation));
         }
+        for (target, (_, causes)) in &self.remainders {
+            if causes.contains(&Cause::FormerTags) && !self.preparations.contains_key(target) {
+                lines.push(format!(
+                    "Warning: {target} keeps its results under the old tags, so a backfill would count them twice. First \
+                     give those results the new tags with a correction of their own, or else leave out the backfill."
+                ));
+            }
+        }
 
         lines.push("Run each BACKFILL with `hyperbytedb query`, or send it to /query:".to_string());
         lines.extend(self.backfills.iter().cloned());

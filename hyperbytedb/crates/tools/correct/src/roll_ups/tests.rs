@@ -149,6 +149,10 @@ fn rename_that_would_select_other_results_than_those_of_its_points_only_names_th
         let advice = advice_after(statement, &database(selects));
         assert!(advice.preparations.is_empty(), "{statement} {selects:?}");
         assert_eq!(causes(&advice), [Cause::FormerTags], "{statement}");
+
+        let text = advice.lines().concat();
+        let (before_backfill, _) = text.split_once("BACKFILL").unwrap();
+        assert!(before_backfill.contains("Warning: d.old.n "), "{text}");
     }
 }
 

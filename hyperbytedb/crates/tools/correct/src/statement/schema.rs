@@ -35,10 +35,14 @@ impl FieldTypes {
             .collect()
     }
 
-    /// Returns true if the field has only floats, so that an integer which moves into it is to become one.
+    /// Returns true if the field has only floats in this retention policy, so that an integer which moves into it is to become one.
     pub fn has_only_floats(&self, policy: &str) -> bool {
-        let types = self.preferred_in(policy);
-        !types.is_empty() && types.iter().all(|one| *one == FieldType::Float)
+        let mut own = self
+            .stored
+            .iter()
+            .filter(|(name, _)| name == policy)
+            .peekable();
+        own.peek().is_some() && own.all(|(_, one)| *one == FieldType::Float)
     }
 }
 

@@ -190,14 +190,18 @@ fn time_without_unit(part: &Expr) -> Option<TimeSlip> {
     })
 }
 
-/// Recognizes `7d`.
+/// Recognizes `7d`, and `-30s` as Flux spells it.
 fn duration_without_now(bound: &Expr) -> Option<TimeSlip> {
-    let Expr::Duration(length_ns @ 1..=MAX_AGE_NS) = *bound else {
+    let Expr::Duration(length_ns) = *bound else {
         return None;
     };
 
-    (length_ns % HOUR_NS == 0).then(|| TimeSlip::DurationWithoutNow {
+    let age_ns = length_ns.saturating_abs();
+    let unit_ns = if length_ns < 0 { SECOND_NS } else { HOUR_NS };
+    let is_age = (1..=MAX_AGE_NS).contains(&age_ns) && age_ns % unit_ns == 0;
+    is_age.then(|| TimeSlip::DurationWithoutNow {
         duration: bound.to_string(),
+        age: Expr::Duration(age_ns).to_string(),
         literal: rfc3339(length_ns),
     })
 }
@@ -256,6 +260,9 @@ mod tests {
             ("1758758400000", "1758758400000ms"),
             ("1758758400000000", "1758758400000000u"),
             ("now() - 30", "30ns"),
+            ("-7d", "now() - 1w"),
+            ("-30s", "now() - 30s"),
+            ("-1h", "'1969-12-31T23:00:00Z'"),
             ("36h", "now() - 36h"),
             ("36h", "'1970-01-02T12:00:00Z'"),
         ] {

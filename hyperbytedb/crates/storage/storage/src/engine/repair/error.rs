@@ -36,7 +36,8 @@ pub enum RepairError {
 pub enum Obstacle {
     #[error(
         "the WAL still has its points. To get them back, stop the node and run {}, after which Parquet and Iceberg \
-         exports need --take-over or a new location. If the node has orphans, deleted points may return with them",
+         exports need --take-over or a new location. Deleted points may return from orphans, or if an earlier release \
+         has purged them",
         recover_command("--from files")
     )]
     CoveredByWal,

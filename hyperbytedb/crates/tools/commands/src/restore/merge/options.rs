@@ -9,7 +9,7 @@ use client::output::{CommandError, shell_quote};
 use points::calendar::rfc3339;
 use points::{TagSet, TimeSpan};
 use storage::backup::{Manifest, ManifestTable};
-use storage::{Database, FileEntry, Policy, Version, shell_flag};
+use storage::{Database, FileEntry, Policy, shell_flag};
 
 use crate::restore::RestoreCommand;
 
@@ -67,15 +67,6 @@ pub struct MergeOptions {
     /// With `--merge` from a data directory: read only its `.kept` and `.untrusted` files. Its node may be running
     #[arg(long, requires = "merge", conflicts_with_all = ["manifest", "wal_dir", "meta_dir"])]
     pub set_aside: bool,
-    /// For the merges that `repair` prints: also replace the node's values whose versions are lower than this
-    #[arg(
-        long,
-        value_name = "VERSION",
-        requires = "manifest",
-        requires = "merge",
-        hide = true
-    )]
-    replace_below: Option<u64>,
 }
 
 fn parse_tag(text: &str) -> Result<(String, String), &'static str> {
@@ -142,8 +133,6 @@ pub(super) struct Selection {
     /// The accepted values of each tag key.
     tags: BTreeMap<String, BTreeSet<String>>,
     pub time: TimeSpan,
-    /// The node's values with lower versions lose to those of the source.
-    pub replaces_below: Option<Version>,
 }
 
 impl Selection {
@@ -168,18 +157,16 @@ impl Selection {
             measurement: options.measurement.clone(),
             tags,
             time,
-            replaces_below: options.replace_below.map(Version),
         })
     }
 
-    pub fn of_time(time: TimeSpan, replaces_below: Option<Version>) -> Self {
+    pub fn of_time(time: TimeSpan) -> Self {
         Self {
             database: None,
             policy: None,
             measurement: None,
             tags: BTreeMap::new(),
             time,
-            replaces_below,
         }
     }
 

@@ -10,7 +10,7 @@ use client::output::{CommandError, format_count, format_time, warn};
 use client::progress::ProgressDisplay;
 use file_store::StoreError;
 use points::TimeSpan;
-use storage::backup::{self, Manifest, verify_copy};
+use storage::backup::{self, Manifest, find_bad_sector, verify_copy};
 use storage::{Engine, EngineConfig, FileEntry, StorageError, Table, split_into_slices};
 use tempfile::TempDir;
 
@@ -130,6 +130,7 @@ impl<'a> Snapshot<'a> {
         }
 
         verify_copy(directory, file)
+            .or_else(|error| find_bad_sector(&destination).map(Some).ok_or(error))
             .map_err(|error| format!("{}: {error}", self.locate(file)).into())
     }
 
