@@ -2,9 +2,10 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
+use std::time::Duration;
 
 use process_tests::client::url_encode;
-use process_tests::{Node, Sandbox, tools};
+use process_tests::{Node, Sandbox, tools, wait};
 
 /// Ends the part of an answer that only makes the node wait.
 const BALLAST_END: &str = "xxxxxxxx";
@@ -66,8 +67,21 @@ impl BallastNode {
         }
     }
 
-    /// Makes changes after the first bytes of an answer. Returns what follows the ballast, as an error if the answer breaks off.
     fn read_during(&self, target: &str, script: &str, changes: &[&str]) -> Result<String, String> {
+        self.read_around(target, script, || {
+            for change in changes {
+                self.change(change);
+            }
+        })
+    }
+
+    /// Calls `act` after the first bytes of an answer. Returns what follows the ballast, as an error if the answer breaks off.
+    fn read_around(
+        &self,
+        target: &str,
+        script: &str,
+        act: impl FnOnce(),
+    ) -> Result<String, String> {
         let method = if script.is_empty() { "GET" } else { "POST" };
         let request = format!(
             "{method} {target} HTTP/1.0\r\nAccept: application/csv\r\nContent-Type: application/vnd.flux\r\n\
@@ -78,9 +92,7 @@ impl BallastNode {
         stream.write_all(request.as_bytes()).unwrap();
         stream.read_exact(&mut [0; 2_000]).unwrap();
 
-        for change in changes {
-            self.change(change);
-        }
+        act();
 
         let mut bytes = Vec::new();
         let ending = stream.read_to_end(&mut bytes);
@@ -159,6 +171,57 @@ fn all_reads_of_a_script_see_a_measurement_as_the_first_did() {
         {EVERYTHING} |> filter(fn: (r) => r._measurement == "m") |> sum() |> yield(name: "sums")"#
     );
     node.assert_unaffected("/api/v2/query", &script, 3);
+}
+
+#[test]
+fn slow_read_lets_a_delete_free_the_files_outside_its_range() {
+    let node = BallastNode::start(Sandbox::new());
+    let select = query_target("SELECT s, v FROM /^[am]/ WHERE time < 100");
+    let script = format!(
+        r#"{EVERYTHING} |> filter(fn: (r) => r._measurement == "m") |> yield(name: "first")
+        {EVERYTHING} |> yield(name: "second")"#
+    );
+
+    for (target, script) in [(select.as_str(), ""), ("/api/v2/query", script.as_str())] {
+        node.reset();
+        let files = || node.sandbox.data_files(".parquet");
+        let earlier_files = files();
+        node.change("m,host=a v=9.5 1700000000000000000");
+        node.node.client().flush();
+        let later_file = files()
+            .into_iter()
+            .find(|file| !earlier_files.contains(file))
+            .unwrap();
+
+        let answer = node.read_around(target, script, || {
+            node.change("DELETE FROM m WHERE time > 100");
+            node.node.client().flush();
+            wait::until("the file is removed", Duration::from_secs(15), || {
+                (!later_file.exists()).then_some(())
+            });
+        });
+        assert!(answer.unwrap().contains("4.5"));
+    }
+}
+
+#[test]
+fn lookup_for_each_row_finds_a_point_outside_the_range_of_the_results() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE db");
+    node.client()
+        .write("db", "m v=1.5 1\nm v=7.25 200000000000");
+
+    let script = format!(
+        r#"later = () => from(bucket: "db") |> range(start: 150, stop: 250) |> findRecord(fn: (key) => true, idx: 0)
+        {EVERYTHING} |> map(fn: (r) => ({{r with _value: r._value + later()._value}}))"#
+    );
+    let headers = [("Content-Type", "application/vnd.flux")];
+    let response = node
+        .client()
+        .send("POST", "/api/v2/query", &headers, &script);
+    let answer = response.unwrap().text();
+    assert!(answer.contains("8.75"), "{answer}");
 }
 
 #[test]

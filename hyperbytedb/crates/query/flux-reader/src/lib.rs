@@ -39,9 +39,11 @@ impl BucketReader<'_> {
     /// # Errors
     /// As [`BucketReader::read`].
     pub fn snapshot(&self, read: &Read) -> Result<Snapshot, QueryError> {
-        let snapshot = self.reader.snapshot().cloned().unwrap_or_default();
+        let time = selection::time_span(read);
+        let shared = self.reader.snapshot().cloned();
+        let snapshot = shared.unwrap_or_else(|| Snapshot::new(time));
         let keeper = self.at(Some(snapshot.clone()));
-        let tables = keeper.select(&read.predicate, selection::time_span(read))?;
+        let tables = keeper.select(&read.predicate, time)?;
         Ok(snapshot.closed(tables.into_iter().map(|table| table.name)))
     }
 

@@ -107,7 +107,10 @@ impl BucketReader<'_> {
             else {
                 return Ok(None);
             };
-            if self.reader.keep(&table.name, looked_up_at, self.context)? {
+            if self
+                .reader
+                .keep(&table.name, time, looked_up_at, self.context)?
+            {
                 return Ok(Some(table));
             }
         }

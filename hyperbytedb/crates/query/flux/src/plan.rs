@@ -27,7 +27,9 @@ use crate::memory;
 use crate::planner;
 use crate::program::{Program, TaskFeatures};
 use crate::storage::{Access, BucketRef, Budget, Storage};
-use crate::stream::{Executor, RunContext, Settings, Stream, Tables, topological_order};
+use crate::stream::{
+    Executor, RunContext, Settings, Stream, Tables, scanned_times, topological_order,
+};
 use crate::time::Location;
 use crate::value::Name;
 
@@ -389,6 +391,9 @@ impl Plan {
                 }
             };
 
+            if let Some(reach) = scanned_times(&graph.streams) {
+                storage.expect_reads(reach);
+            }
             let executor = Executor::new(
                 &graph.streams,
                 RunContext {

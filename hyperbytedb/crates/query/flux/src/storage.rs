@@ -11,7 +11,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, Int64Array};
-use points::FieldType;
+use points::{FieldType, TimeSpan};
 
 use crate::alert::{AlertOutcome, AlertState};
 use crate::error::{Error, Result};
@@ -272,6 +272,9 @@ pub trait Storage {
 
     /// The buckets that the client may see, sorted by name.
     fn buckets(&self) -> Result<Vec<Bucket>>;
+
+    /// Announces the times that the script's results will read, so that the storage need not keep others.
+    fn expect_reads(&self, _reach: TimeSpan) {}
 
     /// Keeps the points of a read as they are now. The snapshot answers that read and any narrower one.
     fn snapshot(&self, read: &Read) -> Result<Snapshot>;

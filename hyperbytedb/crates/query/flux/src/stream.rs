@@ -45,7 +45,7 @@ pub(crate) use execute::{Executor, count_uses, topological_order};
 pub(crate) use fused::{DeferredMerge, FusedSteps};
 pub(crate) use merge::{Concat, Merger, concat_with_nulls};
 pub(crate) use sending::Sending;
-pub(crate) use snapshots::Snapshots;
+pub(crate) use snapshots::{Snapshots, scanned_times};
 pub(crate) use sort::SortTables;
 
 /// The tables of a stream. No two have the same group key.

@@ -275,13 +275,14 @@ pub trait ScanReader: Send + Sync {
     /// errors.
     fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<BatchStream, QueryError>;
 
-    /// Keeps the tables of a plan as they are now. The planning began at `planned_at`.
+    /// Keeps the tables of a plan as they are now, for scans within `reach`. The planning began at `planned_at`.
     ///
     /// # Errors
     /// When a table cannot be read.
     fn with_snapshot(
         &self,
         _tables: &[&TableName],
+        _reach: TimeSpan,
         _planned_at: Instant,
         _context: &QueryContext,
     ) -> Result<KeptTables, QueryError> {

@@ -68,7 +68,9 @@ pub enum StorageError {
         "measurement {0:?} was renamed concurrently: SHOW MEASUREMENTS lists the current names"
     )]
     ConcurrentRename(String),
-    #[error("measurement {0:?} was dropped, altered or corrected during the read: run it again")]
+    #[error(
+        "measurement {0:?} was dropped, altered, corrected or given a shorter retention during the read: run it again"
+    )]
     ChangedDuringRead(String),
     #[error("database {0:?} was renamed or dropped during the request: try again")]
     DatabaseReplaced(String),

@@ -7,6 +7,7 @@
 use std::cell::RefCell;
 
 use foldhash::{HashMap, HashMapExt};
+use points::TimeSpan;
 
 use super::{RunContext, Stream, count_uses, topological_order};
 use crate::error::Result;
@@ -71,6 +72,15 @@ impl Snapshots {
             .borrow_mut()
             .retain(|_, source| source.last_result > result);
     }
+}
+
+/// Covers the times of all scans of some results; `None` if they have no scan.
+pub(crate) fn scanned_times(results: &[Stream]) -> Option<TimeSpan> {
+    topological_order(results)
+        .into_iter()
+        .filter_map(|stream| stream.operation::<Scan>())
+        .map(|scan| TimeSpan::new(scan.read.start_ns, scan.read.stop_ns))
+        .reduce(TimeSpan::hull)
 }
 
 impl SnapshotSource {

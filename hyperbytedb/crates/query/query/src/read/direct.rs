@@ -49,6 +49,7 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::{
     BatchStream, GroupVisitor, KeptTables, Scan, ScanOutput, ScanPlan, ScanReader, TableName,
+    TimeSpan,
 };
 
 pub use series::{FieldPoints, SeriesPoints, SeriesScan, SeriesStream};
@@ -80,7 +81,7 @@ impl DirectReader {
         }
     }
 
-    /// Keeps a table as it is now, if the reader has a snapshot that lacks it. Returns false if the fields that the caller
+    /// Keeps a table as it is now for a read of `time`, if the reader has a snapshot that lacks it. Returns false if the fields that the caller
     /// has looked up since `looked_up_at` may not be those of the kept table.
     ///
     /// # Errors
@@ -88,13 +89,14 @@ impl DirectReader {
     pub fn keep(
         &self,
         table: &TableName,
+        time: TimeSpan,
         looked_up_at: Instant,
         context: &QueryContext,
     ) -> Result<bool, QueryError> {
         let Some(snapshot) = &self.views.snapshot else {
             return Ok(true);
         };
-        let kept = snapshot.keep(&self.views.engine, table, &context.scan_budget)?;
+        let kept = snapshot.keep(&self.views.engine, table, time, &context.scan_budget)?;
         Ok(kept.is_none_or(|kept| !kept.is_altered_since(looked_up_at)))
     }
 
@@ -146,13 +148,14 @@ impl ScanReader for DirectReader {
     fn with_snapshot(
         &self,
         tables: &[&TableName],
+        reach: TimeSpan,
         planned_at: Instant,
         context: &QueryContext,
     ) -> Result<KeptTables, QueryError> {
-        let reader = self.at(Some(Snapshot::default()));
+        let reader = self.at(Some(Snapshot::new(reach)));
         for table in tables {
             context.check()?;
-            if !reader.keep(table, planned_at, context)? {
+            if !reader.keep(table, reach, planned_at, context)? {
                 return Ok(KeptTables::Altered(table.measurement.clone()));
             }
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use storage::{Engine, ReadView, TableName, TimeSpan};
 
 use super::cost::FILE_OPEN_COST;
-use super::snapshot::{Snapshot, take};
+use super::snapshot::{Snapshot, present_view};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::{Condition, Predicate, Scan};
@@ -27,12 +27,10 @@ impl ViewSource {
         time: TimeSpan,
         budget: &ScanBudget,
     ) -> Result<Option<ReadView>, QueryError> {
-        Ok(match &self.snapshot {
-            Some(snapshot) => snapshot
-                .keep(&self.engine, table, budget)?
-                .map(|kept| kept.view(time)),
-            None => take(&self.engine, table, budget)?.map(|taken| taken.view(time)),
-        })
+        match &self.snapshot {
+            Some(snapshot) => snapshot.view(&self.engine, table, time, budget),
+            None => present_view(&self.engine, table, time, budget),
+        }
     }
 }
 

@@ -7,14 +7,14 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Instant;
 
-use influxql::ast::SelectStatement;
+use influxql::ast::{Expr, SelectStatement};
 use influxql::ensure_stack;
 use storage::StorageError;
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::plan::{PlanSource, SelectPlan, plan};
-use crate::scan::{KeptTables, ScanReader, TableName};
+use crate::scan::{KeptTables, ScanReader, TableName, TimeSpan};
 use crate::schema::SchemaView;
 
 /// How often a statement is planned if the fields of its tables are altered meanwhile.
@@ -45,12 +45,15 @@ pub fn plan_with_snapshot<'a>(
         let mut tables = Vec::new();
         add_tables(&select, &mut tables);
 
-        let with_snapshot = match reader.with_snapshot(&tables, planned_at, context)? {
-            KeptTables::Reader(reader) => Some(reader),
-            KeptTables::Unsupported => None,
-            KeptTables::Altered(_) if attempts < MAX_ATTEMPTS => continue,
-            KeptTables::Altered(name) => return Err(StorageError::ChangedDuringRead(name).into()),
-        };
+        let with_snapshot =
+            match reader.with_snapshot(&tables, reach(&select), planned_at, context)? {
+                KeptTables::Reader(reader) => Some(reader),
+                KeptTables::Unsupported => None,
+                KeptTables::Altered(_) if attempts < MAX_ATTEMPTS => continue,
+                KeptTables::Altered(name) => {
+                    return Err(StorageError::ChangedDuringRead(name).into());
+                }
+            };
         return Ok((
             select,
             StatementReader {
@@ -79,4 +82,38 @@ fn add_tables<'p>(select: &'p SelectPlan, tables: &mut Vec<&'p TableName>) {
             PlanSource::Subquery(inner) => ensure_stack(|| add_tables(inner, tables)),
         }
     }
+}
+
+/// Covers the times of all scans of a plan.
+fn reach(select: &SelectPlan) -> TimeSpan {
+    if may_leave_its_range(select, false) {
+        TimeSpan::ALL
+    } else {
+        TimeSpan::new(select.time.min, select.time.max)
+    }
+}
+
+/// `SLIMIT` reads whole shard groups, a transformation of buckets reads those next to the range, and the functions of
+/// meters read earlier points.
+fn may_leave_its_range(select: &SelectPlan, inherits_interval: bool) -> bool {
+    let has_interval = inherits_interval || select.interval.is_some();
+    let is_call = |expr: &Expr| matches!(expr, Expr::Call { .. });
+    let looks_around = |expr: &Expr| match expr {
+        Expr::Call { name, args } => {
+            let is_nested = args.iter().any(|argument| argument.any(is_call));
+            let may_transform_buckets = inherits_interval || has_interval && is_nested;
+            may_transform_buckets || matches!(name.as_str(), "increase" | "time_held")
+        }
+        _ => false,
+    };
+    let subquery_may_leave = |source: &PlanSource| match source {
+        PlanSource::Table(_) => false,
+        PlanSource::Subquery(inner) => ensure_stack(|| may_leave_its_range(inner, has_interval)),
+    };
+
+    select.slimit > 0
+        || select.soffset > 0
+        || select.hold_limit_ns.is_some()
+        || select.fields.iter().any(|item| item.expr.any(looks_around))
+        || select.sources.iter().any(subquery_may_leave)
 }

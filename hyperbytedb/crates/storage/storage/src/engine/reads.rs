@@ -40,14 +40,18 @@ impl Engine {
         policy.retained_since(now_ns, self.state.config.layout.partition_ns)
     }
 
-    /// A snapshot of a measurement, or `None` if the measurement does not exist. Expired points are excluded.
+    /// A snapshot of a measurement in an inclusive time range, or `None` if the measurement does not exist. Expired points are excluded.
     ///
     /// # Errors
     /// See [`Engine::read_view`].
-    pub fn table_snapshot(&self, name: &TableName) -> Result<Option<TableSnapshot>> {
+    pub fn table_snapshot(
+        &self,
+        name: &TableName,
+        time_range: TimeSpan,
+    ) -> Result<Option<TableSnapshot>> {
         let found = self.find_readable(name)?;
         Ok(found.map(|(table, policy)| {
-            self.take_snapshot(&table, since(policy.cutoff(self.now_ns()), TimeSpan::ALL))
+            self.take_snapshot(&table, since(policy.cutoff(self.now_ns()), time_range))
         }))
     }
 
@@ -55,11 +59,15 @@ impl Engine {
     ///
     /// # Errors
     /// See [`Engine::read_view`].
-    pub fn table_snapshot_with_expired(&self, name: &TableName) -> Result<Option<TableSnapshot>> {
+    pub fn table_snapshot_with_expired(
+        &self,
+        name: &TableName,
+        time_range: TimeSpan,
+    ) -> Result<Option<TableSnapshot>> {
         let found = self.find_readable(name)?;
         Ok(found.map(|(table, policy)| {
             let earliest = self.state.retained_since(&policy, self.now_ns());
-            self.take_snapshot(&table, since(earliest, TimeSpan::ALL))
+            self.take_snapshot(&table, since(earliest, time_range))
         }))
     }
 

@@ -110,7 +110,9 @@ impl TestNode {
     fn row_count(&self, policy: &str, measurement: &str, include_expired: bool) -> usize {
         let (table, all_time) = (table_name(policy, measurement), TimeSpan::ALL);
         let view = if include_expired {
-            let snapshot = self.engine.table_snapshot_with_expired(&table);
+            let snapshot = self
+                .engine
+                .table_snapshot_with_expired(&table, TimeSpan::ALL);
             snapshot.map(|found| found.map(|snapshot| snapshot.view(all_time)))
         } else {
             self.engine.read_view(&table, all_time)

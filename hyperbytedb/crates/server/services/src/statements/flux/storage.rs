@@ -4,7 +4,7 @@
 //! database and the policy, so whatever it returns is passed on only if those names still mean the same bucket.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use auth::{Identity, may_write};
 use flux::{
@@ -17,7 +17,7 @@ use query::context::QueryContext;
 use query::error::QueryError;
 use query::memory_budget::Reservation;
 use query::read::Snapshot;
-use storage::{Action, Bucket, DatabasePin, PolicyName, ResourceId, Schema};
+use storage::{Action, Bucket, DatabasePin, PolicyName, ResourceId, Schema, TimeSpan};
 use tokio::runtime::Handle;
 
 use super::batch::to_batch;
@@ -37,6 +37,8 @@ pub struct NodeStorage<'a> {
     pub(super) secrets: RevealedSecrets,
     /// By bucket, the measurements that the script has read since it last wrote there.
     snapshots: Mutex<BTreeMap<ResourceId, Snapshot>>,
+    /// The times that the script's results read. They are unknown while the script is evaluated.
+    reach: OnceLock<TimeSpan>,
 }
 
 /// A bucket, and the names that it had when the rights were checked.
@@ -72,6 +74,7 @@ impl<'a> NodeStorage<'a> {
             task: None,
             secrets: RevealedSecrets::default(),
             snapshots: Mutex::default(),
+            reach: OnceLock::new(),
         }
     }
 
@@ -135,7 +138,12 @@ impl<'a> NodeStorage<'a> {
         let snapshot = snapshot.filter(|(id, _): &&(ResourceId, Snapshot)| *id == bucket.id);
         let snapshot = match snapshot {
             Some((_, of_source)) => of_source.clone(),
-            None => self.snapshots.lock().entry(bucket.id).or_default().clone(),
+            None => {
+                let reach = self.reach.get().copied().unwrap_or(TimeSpan::ALL);
+                let mut snapshots = self.snapshots.lock();
+                let shared = snapshots.entry(bucket.id);
+                shared.or_insert_with(|| Snapshot::new(reach)).clone()
+            }
         };
 
         BucketReader {
@@ -251,6 +259,10 @@ impl Storage for NodeStorage<'_> {
         });
         buckets.sort_by(|a, b| a.name.cmp(&b.name));
         Ok(buckets)
+    }
+
+    fn expect_reads(&self, reach: TimeSpan) {
+        self.reach.get_or_init(|| reach);
     }
 
     fn snapshot(&self, read: &Read) -> flux::Result<flux::Snapshot> {

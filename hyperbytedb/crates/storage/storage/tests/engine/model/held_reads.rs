@@ -26,7 +26,9 @@ impl HeldRead {
         measurement: usize,
     ) -> Result<Option<Self>, String> {
         let name = table_name(policy, measurement);
-        let snapshot = engine.table_snapshot(&name).map_err(to_message)?;
+        let snapshot = engine
+            .table_snapshot(&name, TimeSpan::ALL)
+            .map_err(to_message)?;
         let view = engine.read_view(&name, TimeSpan::ALL).map_err(to_message)?;
 
         let Some((snapshot, view)) = snapshot.zip(view) else {
