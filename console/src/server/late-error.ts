@@ -7,8 +7,9 @@ const ERROR = /,"error":("(?:[^"\\]|\\.)*")\}(?:,\{|\])/
 /** The error of the first statement that has failed in InfluxQL's JSON. The whole text may be too long to parse. */
 export async function lateError(answer: Blob): Promise<string | undefined> {
   for (let start = 0; start < answer.size; start += SLICE_BYTES) {
-    const found = ERROR.exec(await answer.slice(start, start + SLICE_BYTES + OVERLAP_BYTES).text())
-    if (found) return JSON.parse(found[1]!)
+    const text = await answer.slice(start, start + SLICE_BYTES + OVERLAP_BYTES).text()
+    const quoted = ERROR.exec(text)?.[1]
+    if (quoted) return JSON.parse(quoted)
   }
   return undefined
 }

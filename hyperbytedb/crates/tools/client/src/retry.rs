@@ -40,6 +40,8 @@ pub enum Repetition {
     Safe,
     /// As `Safe`, and it also waits for a server that has not started yet.
     SafeFromStart,
+    /// As `Safe`, but a refusal by the running node is final, because its causes last, as a full disk does.
+    SafeUnlessRefused,
     /// It is repeated only if it has certainly had no effect. Otherwise the error says that the outcome is unknown.
     Unsafe,
     /// The caller wants to know the server's present state, or has a user who waits.
@@ -144,16 +146,23 @@ impl Attempts {
 }
 
 impl Repetition {
-    fn outlasts_status(self, status: u16) -> bool {
+    fn outlasts_response(self, response: &HttpResponse) -> bool {
+        let may_pass = matches!(response.status, 429 | 502..=504);
         match self {
-            Self::Safe | Self::SafeFromStart => matches!(status, 429 | 502..=504),
-            Self::Unsafe => status == 429,
+            Self::Safe | Self::SafeFromStart => may_pass,
+            // Neither a proxy nor a node that starts sends a code.
+            Self::SafeUnlessRefused => may_pass && response.code.is_none(),
+            Self::Unsafe => response.status == 429,
             Self::Never => false,
         }
     }
 
     fn outlasts_silence(self, has_answered: bool) -> bool {
-        self == Self::SafeFromStart || self == Self::Safe && has_answered
+        match self {
+            Self::SafeFromStart => true,
+            Self::Safe | Self::SafeUnlessRefused => has_answered,
+            Self::Unsafe | Self::Never => false,
+        }
     }
 }
 
@@ -229,7 +238,7 @@ impl HttpSession {
             let pause = Duration::from_secs(retry_after.unwrap_or(1).clamp(1, MAX_PAUSE_SECS));
             let outcome = match sent {
                 Ok(response)
-                    if repetition.outlasts_status(response.status)
+                    if repetition.outlasts_response(&response)
                         && attempts.allow_another(request, pause) =>
                 {
                     attempts.may_have_taken_effect |= response.status != 429;

@@ -55,7 +55,7 @@ fn compact(command: &CompactCommand) -> Result<(), ConnectionError> {
 
     let (response, is_done) = loop {
         let response = connection.request_json_with(
-            Repetition::Safe,
+            Repetition::SafeUnlessRefused,
             Method::POST,
             "/api/v1/compact",
             Some(&body),

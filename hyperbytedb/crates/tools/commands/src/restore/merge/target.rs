@@ -2,7 +2,7 @@
 
 use client::connection::{Connection, HttpSession, encode_parameter};
 use client::output::{CommandError, warn};
-use client::retry::RepeatableRequest;
+use client::retry::{RepeatableRequest, Repetition};
 use client::rows::query_rows;
 use export_formats::create_statements;
 use hyper::{Method, StatusCode};
@@ -66,7 +66,8 @@ impl TargetNode {
     /// Sends an empty batch.
     fn describe(&mut self, database: &str, policy: &str) -> Result<MergeReport, CommandError> {
         let path = merge_path(database, policy, 0, false);
-        let request = RepeatableRequest::safe(Method::POST, &path, STATEMENT_TIMEOUT);
+        let request = RepeatableRequest::safe(Method::POST, &path, STATEMENT_TIMEOUT)
+            .with_repetition(Repetition::SafeUnlessRefused);
         let response = self.session.fetch(&request)?;
         if response.status == StatusCode::NOT_FOUND {
             return Err(Refusal::NoRoute.into());
