@@ -235,8 +235,8 @@ fn integers_that_move_stay_integers_if_only_another_policy_has_floats_there() {
     let home = Home::new("fan speed=1200i 1\nold rpm=1300i 2");
     let client = home.node.client();
     client.run("CREATE RETENTION POLICY year ON d DURATION INF REPLICATION 1");
-    execute(&client, "SELECT speed * 0.5 AS rpm INTO year.fan FROM fan");
-    execute(&client, "SELECT speed * 0.5 AS rpm INTO year.new FROM fan");
+    execute(client, "SELECT speed * 0.5 AS rpm INTO year.fan FROM fan");
+    execute(client, "SELECT speed * 0.5 AS rpm INTO year.new FROM fan");
 
     home.apply(
         "UPDATE autogen.fan SET rpm::field = speed, speed = NULL",
