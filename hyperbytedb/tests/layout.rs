@@ -95,6 +95,7 @@ const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
 #[rustfmt::skip]
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("flux", &["flux-syntax", "holt-winters", "points", "re2-syntax", "time-zones"]),
+    ("dashboards", &[]),
     ("flux-syntax", &[]),
     ("holt-winters", &[]),
     ("http-common", &[]),
@@ -140,8 +141,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ]),
     ("streams", &["http-common", "points", "replication", "services", "storage"]),
     ("api-v2", &[
-        "api-types", "auth", "flux-syntax", "migration-protocol", "query", "replication", "scheduler", "services",
-        "storage", "streams", "task-script",
+        "api-types", "auth", "dashboards", "flux-syntax", "migration-protocol", "points", "query", "replication",
+        "scheduler", "services", "storage", "streams", "task-script",
     ]),
     ("iceberg-node", &[
         "auth", "config", "export-formats", "file-store", "iceberg", "ownership", "points", "query", "replication",

@@ -211,6 +211,11 @@ impl NodeServices {
                 changes: components.schema_changer(),
                 tasks: self.tasks(config),
                 streams: self.streams.clone(),
+                dashboards: api_v2::DashboardStore::new(
+                    components.engine.clone(),
+                    components.schema_changer(),
+                    self.write.clone(),
+                ),
             },
             authenticator: self.authenticator.clone(),
             engine: components.engine.clone(),

@@ -52,6 +52,7 @@ fn observed_session(client: &Client, user: &str) -> Value {
         "databases": databases,
         "tasks": both_rights(uses_tasks),
         "secrets": both_rights(admin),
+        "dashboards": both_rights(admin),
     })
 }
 
@@ -69,6 +70,7 @@ fn session_matches_real_access_after_grants_renames_and_drops() {
             "databases": [],
             "tasks": both_rights(false),
             "secrets": both_rights(false),
+            "dashboards": both_rights(false),
         })
     );
     client.run(CREATE_ADMIN);
@@ -107,6 +109,7 @@ fn session_without_authentication_allows_everything() {
         "databases": [{ "name": "a", "read": true, "write": true }],
         "tasks": both_rights(true),
         "secrets": both_rights(true),
+        "dashboards": both_rights(true),
     });
     assert_eq!(node.client().get(SESSION).json(), expected);
     let with_credentials = send_as(node.client(), "ann", "GET", SESSION, "");

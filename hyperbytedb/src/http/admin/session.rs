@@ -1,5 +1,6 @@
 //! `/api/v1/session`: who the caller is and what they may do.
 
+use api_v2::may_use_dashboard;
 use hyper::StatusCode;
 use serde_json::{Value, json};
 use storage::{Action, Engine, ResourceType};
@@ -38,6 +39,10 @@ pub fn describe(request: &HttpRequest, is_auth_enabled: bool, engine: &Engine) -
             "databases": databases,
             "tasks": rights(ResourceType::Tasks),
             "secrets": rights(ResourceType::Secrets),
+            "dashboards": {
+                "read": may_use_dashboard(&identity, Action::Read, None),
+                "write": may_use_dashboard(&identity, Action::Write, None),
+            },
         })
     });
     json(StatusCode::OK, &body)

@@ -303,6 +303,26 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::management("/api/v2/tasks/{id}", "GET, POST, PATCH, DELETE, OPTIONS")
     },
     Route {
+        description: "`GET` lists the [dashboards](dashboards.md) without their `charts` and `variables`. `id` selects \
+        some, and `limit` with `offset` or `after` selects a page. A point that is no dashboard is listed with the \
+        reason in `damaged`. `POST` creates a dashboard from `name`, `description`, `charts` and `variables`. The last \
+        two have the format of InfluxDB's templates.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/dashboards""#,
+        ..Route::management("/api/v2/dashboards", "GET, POST, OPTIONS")
+    },
+    Route {
+        description: "Returns, replaces or deletes a dashboard. `PUT` takes the dashboard as `GET` has returned it, \
+        with your changes. If its `revision` is no longer the stored one, the status is 409, and nothing changes.\n\n\
+        | `{id}` | Method | Effect |\n\
+        |---|---|---|\n\
+        | `ID/template` | `GET` | returns the dashboard and its variables as a template in JSON |\n\
+        | `import` | `POST` | stores the dashboards of the template in the body, which may have 8 MiB. It returns \
+        `dashboards`, each with an `id`, a `name` and the `outcome` `created`, `unchanged` or `beside`. `leftOut` has \
+        the `kind` and `name` of the template's buckets, tasks, Telegraf configurations and alerts |\n\
+        | `ID/migrated` | `PUT` | stores a dashboard for `migrate`, unless it was edited or deleted on the node |",
+        ..Route::management("/api/v2/dashboards/{id}", "GET, POST, PUT, DELETE, OPTIONS")
+    },
+    Route {
         description: "Takes a user and password in the `Authorization` header, and sets the cookie of a \
         [session](tokens.md#sessions).",
         ..Route::new("/api/v2/signin", "POST, OPTIONS", RouteAction::SignIn)
@@ -390,7 +410,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `user` | The user's name; `null` if authentication is off or no admin exists yet. |\n\
         | `admin` | Whether the caller has admin privileges. Everybody has them if authentication is off. |\n\
         | `databases` | The databases that the caller may read or write, each with `name`, `read` and `write`. |\n\
-        | `tasks`, `secrets` | The caller's rights on all of them, as `read` and `write`. |",
+        | `tasks`, `secrets`, `dashboards` | The caller's rights on all of them, as `read` and `write`. |",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/session""#,
         ..Route::new("/api/v1/session", "GET", RouteAction::Session)
     },

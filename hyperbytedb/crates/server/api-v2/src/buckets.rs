@@ -7,7 +7,7 @@
 //! another.
 
 use api_types::{BucketBody, BucketList, LabelList, Links, RetentionRule, RuleType};
-use auth::Identity;
+use auth::{DASHBOARDS_DATABASE, Identity};
 use services::organization::{new_bucket, split_bucket_name};
 use services::statements::rename_database;
 use storage::{
@@ -112,7 +112,7 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
         let names_organization = check_organization_parameters(request, schema)?;
         let mut buckets: Vec<Bucket<'_>> = match name {
             Some(name) => find_by_name(name, schema).into_iter().collect(),
-            None => schema.buckets().collect(),
+            None => identity.readable_buckets(schema),
         };
         // As in InfluxDB, a token learns that a bucket exists even if it may not read it. Agents that may only write
         // would otherwise try to create theirs.
@@ -201,6 +201,19 @@ pub(crate) fn find(id: ResourceId, schema: &Schema) -> Result<Bucket<'_>, ApiErr
         .ok_or(OrganizationError::BucketNotFound)?)
 }
 
+/// The route has checked the permission for the bucket, but no such permission covers the database of the dashboards.
+fn find_to_change<'a>(
+    id: ResourceId,
+    identity: &Identity,
+    schema: &'a Schema,
+) -> Result<Bucket<'a>, ApiError> {
+    let bucket = find(id, schema)?;
+    if bucket.database.name == DASHBOARDS_DATABASE && !identity.is_admin() {
+        return Err(unauthorized(Action::Write, ResourceType::Buckets, Some(id)));
+    }
+    Ok(bucket)
+}
+
 /// Checks that the points of a bucket may be read or written.
 pub(crate) fn require_bucket_access(
     identity: &Identity,
@@ -260,7 +273,7 @@ pub(crate) fn update(
     let body = parse_body(request)?;
     let now_ns = node.engine.now_ns();
     let plan = node.engine.with_schema(|schema| {
-        let bucket = find(id, schema)?;
+        let bucket = find_to_change(id, &request.identity, schema)?;
         let plan = plan_update(&bucket, &body, schema, now_ns)?;
         if plan.new_database.is_some() {
             check_name_can_be_freed(&bucket.database.name, None, &request.identity, schema)?;
@@ -389,7 +402,7 @@ pub(crate) fn delete(
     id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
     let (pin, change) = node.engine.with_schema(|schema| {
-        let Bucket { database, policy } = find(id, schema)?;
+        let Bucket { database, policy } = find_to_change(id, &request.identity, schema)?;
         // An empty database would keep the name from being taken by a rename.
         let change = if database.policies.len() == 1 && database.continuous_queries.is_empty() {
             check_name_can_be_freed(&database.name, Some(id), &request.identity, schema)?;

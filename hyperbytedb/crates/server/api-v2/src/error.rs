@@ -17,13 +17,15 @@ pub enum ErrorCode {
     TooLarge,
     Unprocessable,
     Conflict,
+    /// Somebody else has saved first. InfluxDB has no such error.
+    EditConflict,
     Internal,
     NotImplemented,
     Unavailable,
 }
 
 /// Each code with its text and status. Of those that share a status, the more general one comes first.
-const CODES: [(ErrorCode, &str, StatusCode); 11] = [
+const CODES: [(ErrorCode, &str, StatusCode); 12] = [
     (ErrorCode::Invalid, "invalid", StatusCode::BAD_REQUEST),
     (
         ErrorCode::Unauthorized,
@@ -52,6 +54,7 @@ const CODES: [(ErrorCode, &str, StatusCode); 11] = [
         "conflict",
         StatusCode::UNPROCESSABLE_ENTITY,
     ),
+    (ErrorCode::EditConflict, "conflict", StatusCode::CONFLICT),
     (
         ErrorCode::Internal,
         "internal error",
@@ -74,6 +77,8 @@ impl ErrorCode {
     #[must_use]
     pub fn for_status(status: StatusCode) -> Self {
         match CODES.iter().find(|(.., other)| *other == status) {
+            // Only the routes of dashboards give this code.
+            Some((Self::EditConflict, ..)) => Self::Invalid,
             Some((code, ..)) => *code,
             None if status.is_client_error() => Self::Invalid,
             None => Self::Internal,

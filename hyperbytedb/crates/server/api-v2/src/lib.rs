@@ -4,13 +4,14 @@
 //! calls a handler in the module of the resource. `request`, `page`, `json` and `error` are what the handlers share.
 //! The bodies are the types of the crate `api-types`.
 //!
-//! The crate stores nothing itself. It presents the schema in InfluxDB's terms: a bucket is a retention policy, a user
+//! Apart from dashboards, the crate stores nothing. It presents the schema in InfluxDB's terms: a bucket is a retention policy, a user
 //! is a user of InfluxQL, and there is exactly one organization. A handler reads the schema of this node, and makes its
 //! changes as schema changes, which a cluster orders through Raft. The schema is not locked between a handler's checks
 //! and its change.
 
 mod authorizations;
 mod buckets;
+mod dashboards;
 mod error;
 pub mod json;
 mod logins;
@@ -36,6 +37,7 @@ use scheduler::TaskService;
 use storage::{Engine, OrganizationChange, Schema, SchemaChange, StreamChange};
 use streams::StreamService;
 
+pub use self::dashboards::{DashboardStore, may_use as may_use_dashboard};
 pub use api_types::{RetentionRule, V2_BUCKETS_HEADER};
 pub use buckets::rule_options;
 pub use error::{ApiError, ErrorCode};
@@ -50,6 +52,7 @@ pub struct Management {
     pub changes: SchemaChanger,
     pub tasks: TaskService,
     pub streams: StreamService,
+    pub dashboards: DashboardStore,
 }
 
 impl Management {

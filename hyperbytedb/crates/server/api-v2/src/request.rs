@@ -21,6 +21,8 @@ pub fn max_body_bytes(path: &str) -> usize {
     match path.split('/').next() {
         // Clients send a whole token back, with up to 2,000 permissions and their names.
         Some("authorizations") => 4 << 20,
+        // A template may have several dashboards, and YAML indents deeply.
+        Some("dashboards") => 8 << 20,
         Some("tasks") => 1 << 20,
         _ => 256 << 10,
     }
@@ -92,7 +94,11 @@ impl ApiRequest {
         resource: ResourceType,
         id: Option<ResourceId>,
     ) -> Result<(), ApiError> {
-        if self.identity.can_manage(action, resource, id) {
+        let is_allowed = match resource {
+            ResourceType::Dashboards => crate::may_use_dashboard(&self.identity, action, id),
+            _ => self.identity.can_manage(action, resource, id),
+        };
+        if is_allowed {
             return Ok(());
         }
         Err(unauthorized(action, resource, id))

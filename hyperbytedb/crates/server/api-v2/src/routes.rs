@@ -8,8 +8,9 @@ use storage::{Action, ResourceId, ResourceType};
 use self::RequiredRight::{Admin, Create, Nothing, Password, Read, ReadAll, Write};
 use crate::users::Role;
 use crate::{
-    ApiError, ApiRequest, ApiResponse, ErrorCode, Management, authorizations, buckets, logins,
-    mappings, organization, parse_id, passwords, remotes, replications, secrets, tasks, users,
+    ApiError, ApiRequest, ApiResponse, ErrorCode, Management, authorizations, buckets, dashboards,
+    logins, mappings, organization, parse_id, passwords, remotes, replications, secrets, tasks,
+    users,
 };
 
 /// What the sender must be allowed to do.
@@ -38,7 +39,7 @@ type Handler = fn(&Management, &ApiRequest, &[ResourceId]) -> Result<ApiResponse
 /// The method, the path with `*` for each id and `?` for a name, the right and the handler of each route.
 #[rustfmt::skip]
 const ROUTES: &[(&str, &str, RequiredRight, Handler)] = {
-    use ResourceType::{Authorizations, Buckets, Dbrp, Orgs, Secrets, Tasks, Users};
+    use ResourceType::{Authorizations, Buckets, Dashboards, Dbrp, Orgs, Secrets, Tasks, Users};
     &[
         ("GET", "setup", Nothing, |node, _, _| Ok(organization::setup_status(node))),
         // The one change that needs no right. It is refused once there is an admin.
@@ -111,6 +112,14 @@ const ROUTES: &[(&str, &str, RequiredRight, Handler)] = {
         ("DELETE", "tasks/*/runs/*", Write(Tasks), |node, _, ids| tasks::cancel_run(&node.tasks, ids[0], ids[1])),
         ("GET", "tasks/*/runs/*/logs", Read(Tasks), |node, _, ids| tasks::logs(&node.tasks, ids[0], Some(ids[1]))),
         ("POST", "tasks/*/runs/*/retry", Write(Tasks), |node, request, ids| tasks::retry_run(&node.tasks, request, ids[0], ids[1])),
+        ("GET", "dashboards", Nothing, |node, request, _| dashboards::list(node, request)),
+        ("POST", "dashboards", Create(Dashboards), |node, request, _| dashboards::create(node, request)),
+        ("POST", "dashboards/import", Create(Dashboards), |node, request, _| dashboards::import(node, request)),
+        ("GET", "dashboards/*", Read(Dashboards), |node, request, ids| dashboards::get(node, request, ids[0])),
+        ("PUT", "dashboards/*", Write(Dashboards), |node, request, ids| dashboards::replace(node, request, ids[0])),
+        ("DELETE", "dashboards/*", Write(Dashboards), |node, _, ids| dashboards::delete(node, ids[0])),
+        ("GET", "dashboards/*/template", Read(Dashboards), |node, _, ids| dashboards::template(node, ids[0])),
+        ("PUT", "dashboards/*/migrated", Create(Dashboards), |node, request, ids| dashboards::store_migrated(node, request, ids[0])),
     ]
 };
 

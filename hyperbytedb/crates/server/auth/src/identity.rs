@@ -9,7 +9,7 @@ use storage::{
     Schema, TaskOwner, Token, User, Version,
 };
 
-use super::rights::{Rights, privilege_allows};
+use super::rights::{DASHBOARDS_DATABASE, Rights, privilege_allows};
 use super::{CheckedPassword, Forbidden};
 
 /// How a user was authenticated.
@@ -243,12 +243,13 @@ impl Identity {
         bucket.filter(|bucket| self.refreshed(schema).can_use_bucket(action, bucket))
     }
 
-    /// The buckets that the current rights allow to read.
+    /// The buckets that the current rights allow to read. The database of the dashboards is not listed as one.
     #[must_use]
     pub fn readable_buckets<'a>(&self, schema: &'a Schema) -> Vec<Bucket<'a>> {
         let current = self.refreshed(schema);
         let buckets = schema.buckets();
         buckets
+            .filter(|bucket| bucket.database.name != DASHBOARDS_DATABASE)
             .filter(|bucket| current.can_use_bucket(Action::Read, bucket))
             .collect()
     }
@@ -354,7 +355,7 @@ impl Identity {
         match self {
             Identity::User(user) if !user.admin => {
                 privilege_allows(user.privileges.get(database), action)
-                    || user.rights.has_all_buckets(action)
+                    || user.rights.has_all_buckets(action) && database != DASHBOARDS_DATABASE
             }
             other => other.is_admin(),
         }

@@ -6,6 +6,10 @@ use storage::{
     Action, Bucket, Permission, PermissionScope, Privilege, ResourceType, Schema, Token, User,
 };
 
+/// The database that contains the dashboards. Permissions for buckets do not cover it, since they would otherwise give what only
+/// the permission for dashboards may give.
+pub const DASHBOARDS_DATABASE: &str = "_dashboards";
+
 /// What an identity may do apart from privileges on whole databases.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rights {
@@ -69,6 +73,17 @@ impl Rights {
                 self.permissions.push(*permission);
             }
         }
+
+        // A role covers the dashboards too, although the permissions that are stored for it do not name them.
+        for (is_owner, action) in [(false, Action::Read), (true, Action::Write)] {
+            if Permission::for_role(is_owner).all(|needed| user.permissions.contains(&needed)) {
+                self.permissions.push(Permission {
+                    action,
+                    resource: ResourceType::Dashboards,
+                    scope: PermissionScope::Organization,
+                });
+            }
+        }
     }
 
     /// The rights of an active token of `user`.
@@ -127,6 +142,10 @@ impl Rights {
     }
 
     fn add_bucket(&mut self, bucket: &Bucket<'_>, action: Action) {
+        if bucket.database.name == DASHBOARDS_DATABASE {
+            return;
+        }
+
         let policies = self.policies.entry(bucket.database.name.clone());
         let actions = policies.or_default().entry(bucket.policy.name.clone());
         actions.or_default().push(action);

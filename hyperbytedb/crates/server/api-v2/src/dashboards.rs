@@ -1,0 +1,164 @@
+//! The routes for dashboards. Unlike the other resources, these are points and not part of the schema (`store`).
+
+mod import;
+mod json;
+mod store;
+
+use auth::{DASHBOARDS_DATABASE, Identity, generate_id};
+use dashboards::{Dashboard, to_template};
+use serde_json::json;
+use storage::{Action, ResourceId, ResourceType};
+
+pub(crate) use self::import::{import, store_migrated};
+use self::json::DashboardBody;
+pub use self::store::DashboardStore;
+use self::store::{Content, Entry, Record};
+use crate::organization::check_organization_parameters;
+use crate::request::non_empty;
+use crate::{
+    ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page, check_organization, parse_id,
+};
+
+type Result<T> = std::result::Result<T, ApiError>;
+
+/// Returns true if a dashboard may be read or changed; without an id, if one may be created. Users of 1.x have no permissions,
+/// so a privilege on the database of the dashboards counts too.
+#[must_use]
+pub fn may_use(identity: &Identity, action: Action, id: Option<ResourceId>) -> bool {
+    identity.can_manage(action, ResourceType::Dashboards, id)
+        || identity.can_use_policy(action, DASHBOARDS_DATABASE, None)
+}
+
+/// Checks the parameters that name the organization, and returns its id.
+fn organization_id(node: &Management, request: &ApiRequest) -> Result<ResourceId> {
+    node.engine.with_schema(|schema| {
+        check_organization_parameters(request, schema)?;
+        Ok(schema.organization.id())
+    })
+}
+
+fn new_record(node: &Management, dashboard: Dashboard) -> Record {
+    let now_ns = node.engine.now_ns();
+    Record {
+        revision: generate_id().to_string(),
+        created_ns: now_ns,
+        updated_ns: now_ns,
+        is_migrated: false,
+        dashboard,
+    }
+}
+
+/// The record that replaces `previous`. Its time is the later one even if the clock has stepped back.
+fn next_record(node: &Management, previous: &Record, dashboard: Dashboard) -> Record {
+    let record = new_record(node, dashboard);
+    Record {
+        created_ns: previous.created_ns,
+        updated_ns: record.updated_ns.max(previous.updated_ns.saturating_add(1)),
+        ..record
+    }
+}
+
+fn not_found() -> ApiError {
+    ApiError::new(ErrorCode::NotFound, "dashboard not found")
+}
+
+fn find_record(node: &Management, id: ResourceId) -> Result<Record> {
+    match node.dashboards.search(id)?.map(|entry| entry.content) {
+        Some(Content::Sound(record)) => Ok(record),
+        Some(Content::Damaged(reason)) => Err(ApiError::new(
+            ErrorCode::Unprocessable,
+            format!(
+                "the dashboard is damaged, because {reason}; delete it, and import its file again"
+            ),
+        )),
+        Some(Content::Deleted) | None => Err(not_found()),
+    }
+}
+
+pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
+    let page = Page::parse(request)?;
+    let organization = organization_id(node, request)?;
+    let wanted: Vec<ResourceId> = request
+        .parameters
+        .iter()
+        .filter(|(name, value)| name == "id" && !value.is_empty())
+        .map(|(_, value)| parse_id(value))
+        .collect::<Result<_>>()?;
+
+    let mut listed = Vec::new();
+    node.dashboards.visit_all(|Entry { id, content, .. }| {
+        let is_wanted = wanted.is_empty() || wanted.contains(&id);
+        if !is_wanted || !may_use(&request.identity, Action::Read, Some(id)) {
+            return;
+        }
+        match content {
+            Content::Sound(record) => listed.push((id, json::summary(id, &record, organization))),
+            Content::Damaged(reason) => listed.push((id, json::damaged(id, &reason, organization))),
+            Content::Deleted => {}
+        }
+    })?;
+
+    let (listed, links) = page.select(listed, |(id, _)| *id);
+    let dashboards: Vec<_> = listed.into_iter().map(|(_, json)| json).collect();
+    Ok(ApiResponse::ok(
+        json!({"links": links, "dashboards": dashboards}),
+    ))
+}
+
+pub(crate) fn get(node: &Management, request: &ApiRequest, id: ResourceId) -> Result<ApiResponse> {
+    let organization = organization_id(node, request)?;
+    let record = find_record(node, id)?;
+    Ok(ApiResponse::ok(json::whole(id, record, organization)))
+}
+
+pub(crate) fn template(node: &Management, id: ResourceId) -> Result<ApiResponse> {
+    let record = find_record(node, id)?;
+    Ok(ApiResponse::ok(to_template(&[record.dashboard])))
+}
+
+pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
+    let organization = organization_id(node, request)?;
+    let body: DashboardBody = request.json()?;
+    node.engine.with_schema(|schema| {
+        check_organization(&schema.organization, non_empty(body.org_id.as_ref()))
+    })?;
+
+    let id = generate_id();
+    let record = new_record(node, body.merge_into(Dashboard::default())?);
+    node.dashboards.lock().save(id, &record)?;
+    Ok(ApiResponse::created(json::whole(id, record, organization)))
+}
+
+pub(crate) fn replace(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse> {
+    let organization = organization_id(node, request)?;
+    let body: DashboardBody = request.json()?;
+
+    let writer = node.dashboards.lock();
+    let stored = find_record(node, id)?;
+    if body.revision.as_ref() != Some(&stored.revision) {
+        return Err(ApiError::new(
+            ErrorCode::EditConflict,
+            "the dashboard was changed after you read it; read it again, and send your changes with its new revision",
+        ));
+    }
+
+    let record = next_record(node, &stored, body.merge_into(stored.dashboard.clone())?);
+    writer.save(id, &record)?;
+    Ok(ApiResponse::ok(json::whole(id, record, organization)))
+}
+
+pub(crate) fn delete(node: &Management, id: ResourceId) -> Result<ApiResponse> {
+    let writer = node.dashboards.lock();
+    let entry = node
+        .dashboards
+        .search(id)?
+        .filter(|entry| !matches!(entry.content, Content::Deleted))
+        .ok_or_else(not_found)?;
+
+    writer.delete(entry.place)?;
+    Ok(ApiResponse::no_content())
+}

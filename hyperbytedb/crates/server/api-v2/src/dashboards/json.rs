@@ -1,0 +1,118 @@
+//! The JSON of dashboards in requests and responses.
+
+use dashboards::{Dashboard, InvalidDashboard, views};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use storage::ResourceId;
+
+use super::store::Record;
+use crate::json::BoundedValue;
+use crate::{ApiError, ErrorCode, format_time};
+
+/// A list of cells or of variables. The limit on its memory lies well above that of the largest dashboard with real cells.
+type FreeList = BoundedValue<{ 32 << 10 }>;
+
+/// The body of a `POST` or a `PUT`.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct DashboardBody {
+    #[serde(rename = "orgID")]
+    pub org_id: Option<String>,
+    pub revision: Option<String>,
+    name: Option<String>,
+    description: Option<String>,
+    charts: Option<FreeList>,
+    variables: Option<FreeList>,
+    /// InfluxDB's cells, each with the `name` and the `properties` of its view. They count only without `charts`.
+    cells: Option<FreeList>,
+}
+
+impl DashboardBody {
+    /// The dashboard that the body describes. It takes from `base` what the body leaves out.
+    pub fn merge_into(self, base: Dashboard) -> Result<Dashboard, ApiError> {
+        let charts = match (items("charts", self.charts)?, items("cells", self.cells)?) {
+            (Some(charts), _) => charts,
+            // The cells of a response have no views, and must not replace the charts from which they were derived.
+            (None, Some(cells)) if base.charts.is_empty() => cells
+                .iter()
+                .map(|cell| views::to_chart(cell, cell))
+                .collect(),
+            (None, _) => base.charts,
+        };
+        let dashboard = Dashboard {
+            name: self.name.unwrap_or(base.name),
+            description: self.description.unwrap_or(base.description),
+            charts,
+            variables: items("variables", self.variables)?.unwrap_or(base.variables),
+            other: base.other,
+        };
+
+        dashboard.checked().map_err(|cause| {
+            let code = match cause {
+                InvalidDashboard::TooLarge(_) => ErrorCode::TooLarge,
+                _ => ErrorCode::Invalid,
+            };
+            ApiError::new(code, format!("the dashboard cannot be stored: {cause}"))
+        })
+    }
+}
+
+fn items(member: &str, list: Option<FreeList>) -> Result<Option<Vec<Value>>, ApiError> {
+    match list {
+        None => Ok(None),
+        Some(BoundedValue(Value::Array(items))) => Ok(Some(items)),
+        Some(_) => Err(ApiError::invalid(format!("{member} must be a list"))),
+    }
+}
+
+fn links(id: ResourceId, organization: ResourceId) -> Value {
+    json!({
+        "self": format!("/api/v2/dashboards/{id}"),
+        "org": format!("/api/v2/orgs/{organization}"),
+    })
+}
+
+/// A dashboard as a list shows it, without its charts and variables.
+pub(super) fn summary(id: ResourceId, record: &Record, organization: ResourceId) -> Value {
+    let cells: Vec<Value> = record
+        .dashboard
+        .places()
+        .zip(1..)
+        .map(|([x, y, w, h], number)| json!({"id": ResourceId(number), "x": x, "y": y, "w": w, "h": h}))
+        .collect();
+    json!({
+        "id": id,
+        "orgID": organization,
+        "name": record.dashboard.name,
+        "description": record.dashboard.description,
+        "revision": record.revision,
+        "cells": cells,
+        "meta": {
+            "createdAt": format_time(record.created_ns),
+            "updatedAt": format_time(record.updated_ns),
+        },
+        "labels": [],
+        "links": links(id, organization),
+    })
+}
+
+pub(super) fn whole(id: ResourceId, record: Record, organization: ResourceId) -> Value {
+    let mut json = summary(id, &record, organization);
+    json["charts"] = Value::Array(record.dashboard.charts);
+    json["variables"] = Value::Array(record.dashboard.variables);
+    json
+}
+
+/// A point that is no dashboard. It has the members that InfluxDB's clients require, so that they can still read the list.
+pub(super) fn damaged(id: ResourceId, reason: &str, organization: ResourceId) -> Value {
+    json!({
+        "id": id,
+        "orgID": organization,
+        "name": format!("Damaged dashboard {id}"),
+        "description": "",
+        "damaged": reason,
+        "cells": [],
+        "labels": [],
+        "links": links(id, organization),
+    })
+}

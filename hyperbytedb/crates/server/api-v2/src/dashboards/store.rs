@@ -1,0 +1,312 @@
+//! Keeps each dashboard as one point of the database `_dashboards`, so that the WAL, replication, backups and S3 treat it like
+//! any other data.
+//!
+//! A save overwrites the point, and the storage engine's versions let the later save win. A deletion overwrites it with a
+//! marker. That needs no tombstone, and tells a later run of a migration not to bring the dashboard back.
+
+use std::sync::Arc;
+
+use auth::Identity;
+use dashboards::{DATABASE, Dashboard};
+use parking_lot::{Mutex, MutexGuard};
+use points::{Batch, FieldColumn, Strings, Table, TagSet, TimeSpan, Values};
+use replication::{Duty, SchemaChanger};
+use serde::{Deserialize, Serialize};
+use services::write::{WriteDestination, WriteError, WriteService};
+use storage::{
+    DEFAULT_POLICY, Engine, OldNamePolicy, PointOrder, PolicyChange, ResourceId, SchemaChange,
+    SeriesFilter, StorageError, TableName,
+};
+use tokio::runtime::Handle;
+use twox_hash::XxHash3_64;
+
+use crate::{ApiError, ErrorCode};
+
+const MEASUREMENT: &str = "dashboard";
+const ID_TAG: &str = "id";
+const JSON_FIELD: &str = "json";
+/// 2100-01-01. A time in the past would expire as soon as somebody gave every database a retention.
+const POINT_TIME_NS: i64 = 4_102_444_800_000_000_000;
+const DELETED_MARKER: &str = "deleted";
+/// Bounds the dashboards that a list has in memory at once.
+const READ_MEMORY_BYTES: usize = 256 << 20;
+
+/// The JSON in the point of a dashboard.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Record {
+    /// Random, and new with every save.
+    pub revision: String,
+    pub created_ns: i64,
+    pub updated_ns: i64,
+    /// True until somebody changes what a migration has stored.
+    #[serde(default)]
+    pub is_migrated: bool,
+    pub dashboard: Dashboard,
+}
+
+pub(super) enum Content {
+    Sound(Record),
+    Deleted,
+    /// Why the point is no dashboard.
+    Damaged(String),
+}
+
+/// The series and the time of a point.
+pub(super) struct Place {
+    tags: TagSet,
+    time_ns: i64,
+}
+
+impl Place {
+    pub fn of(id: ResourceId) -> Self {
+        Self {
+            tags: TagSet(vec![(ID_TAG.to_string(), id.to_string())]),
+            time_ns: POINT_TIME_NS,
+        }
+    }
+
+    /// The id of the dashboard that belongs here, unless somebody has written a point where none does.
+    fn proper_id(&self) -> Option<ResourceId> {
+        let id = ResourceId::parse(self.tags.get(ID_TAG)?)?;
+        (self.time_ns == POINT_TIME_NS && self.tags == Self::of(id).tags).then_some(id)
+    }
+
+    /// An id by which a stray point can be deleted. It is the same on all nodes.
+    fn derived_id(&self) -> ResourceId {
+        let key = self.tags.encode_key();
+        ResourceId(XxHash3_64::oneshot_with_seed(self.time_ns.cast_unsigned(), &key).max(1))
+    }
+}
+
+/// A stored point.
+pub(super) struct Entry {
+    pub id: ResourceId,
+    pub place: Place,
+    pub content: Content,
+}
+
+impl Entry {
+    fn read(table: &Table, row: usize) -> Self {
+        let place = Place {
+            tags: table.series[table.series_indexes[row] as usize].clone(),
+            time_ns: table.times[row],
+        };
+        let json = table.fields.iter().find_map(|field| match &field.values {
+            Values::String(texts) if field.name == JSON_FIELD && field.is_present(row) => {
+                Some(texts.get(row))
+            }
+            _ => None,
+        });
+
+        let proper_id = place.proper_id();
+        let content = match (json, proper_id) {
+            (Some(json), _) if json == DELETED_MARKER.as_bytes() => Content::Deleted,
+            (Some(json), Some(_)) => {
+                parse_record(json).map_or_else(Content::Damaged, Content::Sound)
+            }
+            (None, _) => {
+                Content::Damaged(format!("its point has no text in the field {JSON_FIELD:?}"))
+            }
+            (_, None) => Content::Damaged(
+                "its point does not have the tag and the time of a dashboard".to_string(),
+            ),
+        };
+        Self {
+            id: proper_id.unwrap_or_else(|| place.derived_id()),
+            place,
+            content,
+        }
+    }
+}
+
+fn parse_record(json: &[u8]) -> Result<Record, String> {
+    let record: Record = serde_json::from_slice(json)
+        .map_err(|error| format!("its JSON is not that of a dashboard: {error}"))?;
+    Ok(Record {
+        dashboard: record
+            .dashboard
+            .checked()
+            .map_err(|cause| cause.to_string())?,
+        ..record
+    })
+}
+
+/// Reads and writes the dashboards of this node. It checks no rights, and its methods block.
+#[derive(Clone)]
+pub struct DashboardStore {
+    engine: Arc<Engine>,
+    changes: SchemaChanger,
+    write: WriteService,
+    writer: Arc<Mutex<()>>,
+}
+
+/// The right to save. What its holder reads stays true until it saves, except for saves on other nodes.
+pub(super) struct Writer<'a> {
+    store: &'a DashboardStore,
+    _guard: MutexGuard<'a, ()>,
+}
+
+impl DashboardStore {
+    #[must_use]
+    pub fn new(engine: Arc<Engine>, changes: SchemaChanger, write: WriteService) -> Self {
+        Self {
+            engine,
+            changes,
+            write,
+            writer: Arc::default(),
+        }
+    }
+
+    pub(super) fn lock(&self) -> Writer<'_> {
+        Writer {
+            store: self,
+            _guard: self.writer.lock(),
+        }
+    }
+
+    /// Passes every point to `visit`.
+    pub(super) fn visit_all(&self, visit: impl FnMut(Entry)) -> Result<(), ApiError> {
+        self.visit(None, visit)
+    }
+
+    /// The point of a dashboard, which may be deleted or damaged.
+    pub(super) fn find(&self, id: ResourceId) -> Result<Option<Entry>, ApiError> {
+        let filter = SeriesFilter::Equal {
+            key: ID_TAG.to_string(),
+            value: id.to_string(),
+        };
+        self.find_among(Some(&filter), id)
+    }
+
+    /// Like [`DashboardStore::find`], but reads all points if necessary, and so finds a stray one too.
+    pub(super) fn search(&self, id: ResourceId) -> Result<Option<Entry>, ApiError> {
+        match self.find(id)? {
+            Some(entry) => Ok(Some(entry)),
+            None => self.find_among(None, id),
+        }
+    }
+
+    fn find_among(
+        &self,
+        filter: Option<&SeriesFilter>,
+        id: ResourceId,
+    ) -> Result<Option<Entry>, ApiError> {
+        let mut found = None;
+        self.visit(filter, |entry| {
+            if entry.id == id {
+                found = Some(entry);
+            }
+        })?;
+        Ok(found)
+    }
+
+    fn visit(
+        &self,
+        filter: Option<&SeriesFilter>,
+        mut visit: impl FnMut(Entry),
+    ) -> Result<(), ApiError> {
+        // A node that still lacks points would call a dashboard deleted, or import it a second time.
+        self.changes.check_duty(Duty::ReadPoints)?;
+
+        let name = TableName {
+            database: DATABASE.to_string(),
+            policy: DEFAULT_POLICY.to_string(),
+            measurement: MEASUREMENT.to_string(),
+        };
+        let snapshot = match self.engine.table_snapshot(&name, TimeSpan::ALL) {
+            Ok(Some(snapshot)) => snapshot,
+            Ok(None) | Err(StorageError::DatabaseNotFound(_) | StorageError::PolicyNotFound(_)) => {
+                return Ok(());
+            }
+            Err(error) => return Err(error.into()),
+        };
+
+        snapshot.visit_points(
+            filter,
+            PointOrder::BySeries,
+            READ_MEMORY_BYTES,
+            &mut |table| {
+                (0..table.rows()).for_each(|row| visit(Entry::read(&table, row)));
+                true
+            },
+        )?;
+        Ok(())
+    }
+
+    fn create_database(&self) -> Result<(), ApiError> {
+        let has_policy = self.engine.with_schema(|schema| {
+            let database = schema.databases.get(DATABASE)?;
+            Some(database.policy(Some(DEFAULT_POLICY)).is_ok())
+        });
+        let forever = PolicyChange {
+            duration_ns: Some(0),
+            ..PolicyChange::default()
+        };
+
+        let change = match has_policy {
+            Some(true) => return Ok(()),
+            Some(false) => SchemaChange::CreatePolicy {
+                database: DATABASE.to_string(),
+                name: DEFAULT_POLICY.to_string(),
+                policy: forever,
+            },
+            None => SchemaChange::CreateDatabase {
+                name: DATABASE.to_string(),
+                policy: Some((DEFAULT_POLICY.to_string(), forever)),
+            },
+        };
+        Ok(self.changes.apply(&change)?)
+    }
+}
+
+impl Writer<'_> {
+    pub fn save(&self, id: ResourceId, record: &Record) -> Result<(), ApiError> {
+        let json = serde_json::to_vec(record)
+            .expect("texts, numbers and JSON values can always be serialized");
+        self.write(Place::of(id), &json)
+    }
+
+    pub fn delete(&self, place: Place) -> Result<(), ApiError> {
+        self.write(place, DELETED_MARKER.as_bytes())
+    }
+
+    fn write(&self, place: Place, json: &[u8]) -> Result<(), ApiError> {
+        self.store.create_database()?;
+
+        let mut texts = Strings::default();
+        texts.push(json);
+        let table = Table {
+            measurement: MEASUREMENT.to_string(),
+            series: vec![place.tags],
+            series_indexes: vec![0],
+            times: vec![place.time_ns],
+            fields: vec![FieldColumn {
+                name: JSON_FIELD.to_string(),
+                values: Values::String(texts),
+                present: None,
+            }],
+        };
+        let batch = Batch {
+            tables: vec![table],
+        };
+
+        // As an import, it is exempt from the limits that an operator has set for measurements, and from subscriptions.
+        let policy = Some(DEFAULT_POLICY.to_string());
+        let destination =
+            WriteDestination::new(DATABASE.to_string(), policy, OldNamePolicy::Reject);
+        let write = self
+            .store
+            .write
+            .import(Identity::Server, destination, batch, None);
+        Handle::current().block_on(write).map_err(write_error)
+    }
+}
+
+fn write_error(error: WriteError) -> ApiError {
+    let code = match error {
+        WriteError::OldName { .. } => ErrorCode::Conflict,
+        _ => ErrorCode::Unavailable,
+    };
+    ApiError::new(code, format!("cannot save the dashboard: {error}"))
+}
