@@ -54,6 +54,14 @@ pub fn has_asof_join(text: &str) -> bool {
     tokenize(text).any(|token| token.is_keyword("asof"))
 }
 
+/// Returns true if a hash join has refused an `ASOF JOIN` that compares only times.
+#[must_use]
+pub fn lacks_asof_equality(error: &EngineError) -> bool {
+    error
+        .message
+        .starts_with("ASOF join with hash algorithm needs at least one equi-join column")
+}
+
 #[must_use]
 pub fn engine_error(code: u32, message: impl Into<String>) -> EngineError {
     EngineError {
@@ -252,6 +260,10 @@ fn advice_on_standard_form(error: &EngineError) -> Option<&'static str> {
     } else if message.starts_with("Cannot decorrelate query") {
         Some(
             "use a window function such as lag, an ASOF JOIN, or ORDER BY time DESC LIMIT 1 BY host",
+        )
+    } else if lacks_asof_equality(error) {
+        Some(
+            "give it a constant key, as in ON ignore(a.time) = ignore(b.time) AND a.time >= b.time",
         )
     } else {
         None

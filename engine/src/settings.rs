@@ -31,6 +31,12 @@ pub const MAKES_VARIANTS: &str = "use_variant_as_common_type";
 /// With this setting, a join keeps its left side in memory instead of its right side.
 pub const SWAP_JOIN: &str = "query_plan_join_swap_table";
 
+/// Lists the algorithms for joins. Each join takes the first one that supports it.
+pub const JOIN_ALGORITHM: &str = "join_algorithm";
+
+/// Only the first of these can run an `ASOF JOIN` without an equality. The second serves the joins that the first cannot.
+pub const MERGE_JOIN_FIRST: &str = "full_sorting_merge,hash";
+
 /// Functions skip the nulls of a block in which at least this share of the rows is null. ClickHouse's default is 1.
 pub const SKIP_NULLS_FROM_SHARE: &str = "short_circuit_function_evaluation_for_nulls_threshold";
 

@@ -159,6 +159,9 @@ pub struct EstimateRows {
     /// local files.
     #[prost(uint32, repeated, tag = "3")]
     pub columns: Vec<u32>,
+    /// If positive, the node also estimates the partial aggregates in time buckets of this length.
+    #[prost(int64, tag = "4")]
+    pub bucket_ns: i64,
 }
 
 /// Answers [`EstimateRows`].
@@ -170,6 +173,12 @@ pub struct RowEstimate {
     /// mean length in the part of the table where they are longest.
     #[prost(uint64, tag = "2")]
     pub row_bytes: u64,
+    /// The number of pairs of a series and a time bucket that have a row.
+    #[prost(uint64, tag = "3")]
+    pub series_buckets: u64,
+    /// The same, if the series that agree in the requested tags count as one.
+    #[prost(uint64, tag = "4")]
+    pub cells: u64,
 }
 
 /// Asks for the rows of a table. The engine applies the statement's conditions again, so extra rows do no harm.
@@ -196,6 +205,39 @@ pub struct OpenScan {
     /// `partials`. There may be two, and then a row may be sent twice.
     #[prost(message, repeated, tag = "7")]
     pub top: Vec<TopRows>,
+    /// Of the rows in `ranges`, only those that meet all these conditions are needed. They do not go with `newest`,
+    /// `partials` or `top`.
+    #[prost(message, repeated, tag = "8")]
+    pub fields: Vec<FieldCondition>,
+}
+
+/// Compares a requested field with a number, without rounding either. It is false for a row that lacks the field.
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct FieldCondition {
+    #[prost(uint32, tag = "1")]
+    pub column: u32,
+    #[prost(enumeration = "FieldOperator", tag = "2")]
+    pub operator: i32,
+    #[prost(oneof = "FieldNumber", tags = "3, 4")]
+    pub number: Option<FieldNumber>,
+}
+
+/// The field is on its left side.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Enumeration)]
+pub enum FieldOperator {
+    Equal = 0,
+    Less = 1,
+    LessOrEqual = 2,
+    Greater = 3,
+    GreaterOrEqual = 4,
+}
+
+#[derive(Clone, Copy, PartialEq, Oneof)]
+pub enum FieldNumber {
+    #[prost(sint64, tag = "3")]
+    Integer(i64),
+    #[prost(double, tag = "4")]
+    Float(f64),
 }
 
 /// The first `count` rows of each series in the order of a column, and all that tie with the last of them. Nulls come
@@ -215,6 +257,9 @@ pub struct TopRows {
     /// Only in the order of time: for each of these fields, the first `count` rows with a value of it are needed too.
     #[prost(uint32, repeated, tag = "5")]
     pub sought_fields: Vec<u32>,
+    /// Only in the order of a field: whether just the first `count` rows of all series together are needed, with their ties.
+    #[prost(bool, tag = "6")]
+    pub is_across_series: bool,
 }
 
 /// The newest `count` rows in any of `ranges`, and all rows there that are as new as the oldest of them.

@@ -140,7 +140,7 @@ impl Rounding {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Cells {
     /// At each multiple of this many nanoseconds; 0 for none.
-    bucket_ns: i64,
+    pub bucket_ns: i64,
     /// At each of these times.
     cuts: BTreeSet<i64>,
     /// Whether a time is rounded, which is understood only in the regular range.

@@ -123,8 +123,10 @@ impl JoinSides {
         let is_known =
             leads_to_scan(left_step, adds_no_rows) && leads_to_scan(right_step, only_filters);
 
-        (is_plain && is_known).then(|| Self {
-            has_time_as_key: has_right_key(join, &right.time_names),
+        let has_time_as_key = has_right_key(join, &right.time_names);
+
+        (is_plain && is_known && gains_from_swap(join, has_time_as_key)).then(|| Self {
+            has_time_as_key,
             has_bounded_left_values: list(left_step, "Header")
                 .iter()
                 .all(is_tag_or_of_fixed_size),
@@ -142,7 +144,7 @@ impl JoinSides {
             let request = EstimateRows {
                 table_id,
                 ranges: rows.into_ranges(),
-                columns: Vec::new(),
+                ..EstimateRows::default()
             };
             estimate(request).map(|estimate| estimate.rows)
         };
@@ -177,6 +179,7 @@ impl JoinSides {
             table_id: self.left.table_id,
             ranges: self.left.rows.clone().into_ranges(),
             columns: self.left.columns.clone(),
+            ..EstimateRows::default()
         };
         estimate(request).is_some_and(|estimate| estimate.row_bytes <= max_bytes)
     }
@@ -202,6 +205,21 @@ impl ScanPlan {
             settings.push(Assignment::new(SKIP_NULLS_FROM_SHARE, SHARE_OF_ONE_NULL));
         }
         Some(settings)
+    }
+}
+
+/// Returns false for the outer joins that can be slower after a swap. The join must then note which rows of its hash table
+/// have passed its conditions, which costs time for each pair of rows with equal keys.
+fn gains_from_swap(join: &Json, has_time_as_key: bool) -> bool {
+    let compares_sides = !text(join, "Residual filter").is_empty();
+    let tests_one_side = text(join, "Clauses").contains(") AND ");
+    let has_several_keys = join_keys(join).is_some_and(|(keys, _)| keys.contains(", "));
+
+    match text(join, "Type") {
+        // Such a pair costs six times as much. With the time as the only key, each series would pair with all others.
+        "LEFT" if compares_sides => has_time_as_key && has_several_keys,
+        "LEFT" | "FULL" if tests_one_side => has_time_as_key,
+        _ => true,
     }
 }
 

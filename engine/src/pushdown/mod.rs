@@ -18,6 +18,7 @@ mod aggregation;
 mod asof;
 mod cells;
 mod constant;
+mod fields;
 mod join_order;
 mod partials;
 mod pattern;
@@ -33,10 +34,11 @@ mod value;
 mod volatility;
 mod zones;
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use sql_protocol::{NewestRows, OpenScan, ScanRange, Table, TopRows};
+use sql_protocol::{EstimateRows, NewestRows, OpenScan, RowEstimate, ScanRange, Table, TopRows};
 use sql_syntax::tokenize;
 
 use self::aggregation::Aggregation;
@@ -168,6 +170,10 @@ impl ScanPlan {
         });
         request.newest = newest.filter(|rows| !rows.ranges.is_empty()).collect();
         if !self.clock.is_read || !(clock_ticked || self.clock.has_fractions) {
+            // The node would apply them to the newest rows too, which another scan needs.
+            if request.newest.is_empty() {
+                request.fields = scan.rows.field_conditions();
+            }
             request.ranges = scan.rows.into_ranges();
         } else if !self.clock.is_irregular {
             request.ranges = scan.rows.without_upper_bounds().into_ranges();
@@ -214,6 +220,10 @@ pub struct Planner<'a> {
     pub counts_rows: bool,
     /// The conditions that [`table_filters()`] has found.
     pub table_filters: &'a str,
+    /// The time zones whose days earlier statements have found to begin on the hour.
+    pub hourly_zones: &'a RefCell<BTreeSet<String>>,
+    /// Asks the node.
+    pub estimate: &'a dyn Fn(EstimateRows) -> Option<RowEstimate>,
 }
 
 impl Planner<'_> {
@@ -224,7 +234,7 @@ impl Planner<'_> {
         }
 
         let mut plan = self.plan_scans(query);
-        zones::check_zones(&mut plan, self.runner);
+        zones::check_zones(&mut plan, self);
         plan
     }
 

@@ -7,6 +7,7 @@
 //!
 //! A series lies in one partition, so a row cannot be among the first N of that if N rows of its own series come before
 //! it. The node may leave such rows out. It keeps all that tie in the first sort key, so further keys do not matter.
+//! If `ORDER BY … LIMIT N` sorts first by a field, then N rows of any series suffice to rule a row out.
 //! The tag index could not serve the last form, because it does not know at which times a series has points.
 //!
 //! Nothing else may see the rows that are left out. A window step must therefore compute only the row number, and
@@ -46,13 +47,18 @@ pub(super) struct Ranking {
 pub(super) struct SortKey {
     column: u32,
     is_ascending: bool,
+    /// Whether no tag comes before it.
+    is_first: bool,
 }
 
 impl SortKey {
     /// The first key of a step that is no tag, if it is the time or a numeric field.
     pub fn from_step(step: &Json, table: &Table, columns: &Columns<'_, Value>) -> Option<Self> {
-        let mut keys = list(step, "Sort Description").iter();
-        let key = keys.find(|key| !is_tag(&key["Column"], columns))?;
+        let keys = list(step, "Sort Description");
+        let position = keys
+            .iter()
+            .position(|key| !is_tag(&key["Column"], columns))?;
+        let key = &keys[position];
         let column = match columns.get(key["Column"].as_str()?)? {
             Value::Time(time) if time.is_column() => TIME_COLUMN,
             Value::Field(column) => *column,
@@ -66,6 +72,7 @@ impl SortKey {
         Some(Self {
             column,
             is_ascending: key["Ascending"].as_bool()?,
+            is_first: position == 0,
         })
     }
 
@@ -106,7 +113,11 @@ impl Ranking {
     /// Describes a `Sorting` step that consumes `rows`, if it has a limit. That limit includes the query's offset.
     pub fn from_sorting(step: &Json, key: SortKey, rows: &RowSet) -> Option<Self> {
         let count = u32::try_from(step["Limit"].as_u64()?).ok()?;
-        Self::first_rows(key, count, rows).filter(|_| count > 0)
+        let mut ranking = Self::first_rows(key, count, rows).filter(|_| count > 0)?;
+        for top in &mut ranking.top {
+            top.is_across_series = key.is_first && key.column != TIME_COLUMN;
+        }
+        Some(ranking)
     }
 
     /// Describes a `Distinct` step that consumes `rows`, if only tags leave it and it compares them all.
@@ -155,6 +166,7 @@ impl Ranking {
                 is_ascending,
                 required_fields: required.iter().copied().collect(),
                 sought_fields: fields.into_iter().collect(),
+                is_across_series: false,
             });
         Some(Self {
             top: top.collect(),
@@ -167,6 +179,7 @@ impl Ranking {
         let key = SortKey {
             column: TIME_COLUMN,
             is_ascending: false,
+            is_first: false,
         };
         Self::first_rows(key, 1, rows)
     }
@@ -178,6 +191,7 @@ impl Ranking {
             is_ascending: key.is_ascending,
             required_fields: rows.required_fields()?.iter().copied().collect(),
             sought_fields: Vec::new(),
+            is_across_series: false,
         };
         Some(Self {
             top: vec![top],

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value as Json;
 
 use super::constant::{Constant, base_type};
+use super::fields::FieldTest;
 use super::pattern::regular_expression;
 use super::rows::{RowSet, TagTest};
 use super::step::{kind, text};
@@ -188,6 +189,9 @@ fn compare(value: &Value, comparison: Comparison, constant: &Constant) -> Option
         (Value::Time(time), _, _) => time.compare(comparison, constant)?,
         (Value::Tag(column), Comparison::Equal, Constant::String(text)) => {
             RowSet::with_tag(*column, BTreeSet::from([text.clone()]))
+        }
+        (Value::Field(column), _, _) => {
+            RowSet::with_field_test(FieldTest::new(*column, comparison, constant)?)
         }
         _ => return None,
     };

@@ -1,20 +1,78 @@
-//! Finds out whether cells of an hour can serve the dates of a time zone.
+//! Finds out whether cells of an hour can serve the dates of a time zone, and whether they are cheaper than rows.
 //!
 //! They can if every local day from 1970 to 2105 begins at a whole hour of UTC. ClickHouse itself is asked, because
 //! another copy of the zone's rules could differ from its own.
+//!
+//! A cell costs far more than a row, and a day has 24 of them. They are therefore used only if the node estimates that
+//! each has several points.
 
 use std::collections::BTreeSet;
 
+use sql_protocol::{ColumnType, EstimateRows, RowEstimate};
 use sql_syntax::quote_string;
 
+use super::aggregation::Aggregation;
 use super::time::{DATE_TIME_END, DAY};
-use super::{QueryRunner, ScanPlan};
+use super::{Planner, QueryRunner, ScanPlan};
 
 /// A statement with more zones than this gets rows, since each zone takes a query.
 const ZONES_MAX: usize = 8;
+/// So many cells take about a millisecond, however few points they have.
+const FEW_CELLS: u64 = 2000;
+/// A cell that is sent costs about as much as five rows.
+const POINTS_PER_CELL_MIN: u64 = 5;
+/// Rows without tags are so cheap that finding the cell of each point costs more than sending the point.
+const UNTAGGED_POINTS_PER_SERIES_BUCKET_MIN: u64 = 2;
 
-/// Gives up the aggregations whose cells rely on a zone in which a day begins within an hour.
-pub(super) fn check_zones(plan: &mut ScanPlan, runner: &dyn QueryRunner) {
+/// Gives up the aggregations whose cells rely on a time zone, if the cells would have few points, or if a day of that
+/// zone begins within an hour.
+pub(super) fn check_zones(plan: &mut ScanPlan, planner: &Planner<'_>) {
+    for (&table_id, scan) in &mut plan.tables {
+        let is_tag = |column: &u32| {
+            planner.tables[&table_id].columns[*column as usize].column_type() == ColumnType::Tag
+        };
+        let tags: Vec<u32> = scan.columns.iter().copied().filter(is_tag).collect();
+        let is_too_sparse = |aggregation: &Aggregation| {
+            let request = EstimateRows {
+                table_id,
+                ranges: aggregation.rows.clone().into_ranges(),
+                columns: tags.clone(),
+                bucket_ns: aggregation.cells.bucket_ns,
+            };
+            (planner.estimate)(request)
+                .is_none_or(|estimate| !are_cells_cheaper(estimate, !tags.is_empty()))
+        };
+
+        for aggregation in &mut scan.aggregations {
+            aggregation.take_if(|aggregation| {
+                !aggregation.cells.zones.is_empty() && is_too_sparse(aggregation)
+            });
+        }
+    }
+
+    let zones = hourly_zones(plan, planner);
+    for aggregation in plan
+        .tables
+        .values_mut()
+        .flat_map(|scan| &mut scan.aggregations)
+    {
+        aggregation.take_if(|aggregation| !aggregation.cells.zones.is_subset(&zones));
+    }
+}
+
+fn are_cells_cheaper(estimate: RowEstimate, has_tags: bool) -> bool {
+    if estimate.series_buckets <= FEW_CELLS {
+        return true;
+    }
+
+    let has_full_cells = estimate.rows / POINTS_PER_CELL_MIN >= estimate.cells;
+    let has_dense_series =
+        estimate.rows / UNTAGGED_POINTS_PER_SERIES_BUCKET_MIN >= estimate.series_buckets;
+    has_full_cells && (has_tags || has_dense_series)
+}
+
+/// Those of the plan's zones whose days all begin on the hour.
+fn hourly_zones(plan: &ScanPlan, planner: &Planner<'_>) -> BTreeSet<String> {
     let mut zones: BTreeSet<String> = plan
         .tables
         .values()
@@ -24,15 +82,12 @@ pub(super) fn check_zones(plan: &mut ScanPlan, runner: &dyn QueryRunner) {
     if zones.len() > ZONES_MAX {
         zones.clear();
     }
-    zones.retain(|zone| days_begin_on_the_hour(zone, runner));
 
-    for aggregation in plan
-        .tables
-        .values_mut()
-        .flat_map(|scan| &mut scan.aggregations)
-    {
-        aggregation.take_if(|aggregation| !aggregation.cells.zones.is_subset(&zones));
-    }
+    // A failure is not remembered, because the statement's settings may have caused it.
+    let mut known = planner.hourly_zones.borrow_mut();
+    zones.retain(|zone| known.contains(zone) || days_begin_on_the_hour(zone, planner.runner));
+    known.extend(zones.iter().cloned());
+    zones
 }
 
 fn days_begin_on_the_hour(zone: &str, runner: &dyn QueryRunner) -> bool {

@@ -1,6 +1,8 @@
 //! Runs one statement: checks and rewrites it, plans its scans and forwards its result. Each gets a new connection, so
 //! that no setting outlives it.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -12,7 +14,8 @@ use hyperbytedb_engine::parameters;
 use hyperbytedb_engine::pushdown::{Planner, ScanPlan, table_filters};
 use hyperbytedb_engine::rewrite::{self, Analyzer, Circumstances, Corrections, Rewritten};
 use hyperbytedb_engine::settings::{
-    counts_rows, fixes_join_order, limits_result, prevents_planning,
+    JOIN_ALGORITHM, MERGE_JOIN_FIRST, counts_rows, fixes_join_order, limits_result,
+    prevents_planning,
 };
 use hyperbytedb_engine::statement::{Statement, lists_databases};
 use sql_protocol::{Done, EngineError, Run, Start};
@@ -30,6 +33,8 @@ pub struct Executor {
     control: Arc<Control>,
     catalog: Catalog,
     scans: Arc<Scans>,
+    /// See [`Planner::hourly_zones`].
+    hourly_zones: RefCell<BTreeSet<String>>,
 }
 
 /// How an attempt to run a statement has ended, if not with an error for the user.
@@ -41,6 +46,8 @@ enum Attempt {
     Misplanned(EngineError, Planning),
     /// One of these corrections may have caused a type error, and no output has been sent.
     TypeError(EngineError, Corrections),
+    /// An `ASOF JOIN` without an equality needs another algorithm, and no output has been sent.
+    NeedsMergeJoin(EngineError),
 }
 
 /// How much an attempt relies on the statement's plan.
@@ -61,6 +68,7 @@ impl Executor {
             control,
             catalog,
             scans,
+            hourly_zones: RefCell::default(),
         }
     }
 
@@ -110,6 +118,10 @@ impl Executor {
 
         match attempt {
             Attempt::Finished { rows } => Ok(rows),
+            Attempt::NeedsMergeJoin(error) => {
+                let merging = with_merge_joins(run).ok_or(error)?;
+                self.run_with_corrections(&merging)
+            }
             Attempt::Misplanned(error, _) | Attempt::TypeError(error, _) => Err(error),
         }
     }
@@ -264,7 +276,10 @@ impl Executor {
             Err(error) if statement.body != original => error::quote_original(error, original),
             Err(error) => error,
         };
-        if bytes == 0 && error.code == code::THERE_IS_NO_COLUMN && !planned_tables.is_empty() {
+        if bytes == 0 && error::lacks_asof_equality(&error) {
+            Ok(Attempt::NeedsMergeJoin(error))
+        } else if bytes == 0 && error.code == code::THERE_IS_NO_COLUMN && !planned_tables.is_empty()
+        {
             Ok(Attempt::Misplanned(error, Planning::Off))
         } else if bytes == 0 && is_swapped && error.code != code::TIMEOUT_EXCEEDED {
             Ok(Attempt::Misplanned(error, Planning::WithoutSwap))
@@ -414,6 +429,8 @@ impl Executor {
                 all_rows: run.skip_pushdown,
                 counts_rows: statement.setting_names().any(counts_rows),
                 table_filters: &filters,
+                hourly_zones: &executor.hourly_zones,
+                estimate: &|request| executor.control.estimate_rows(request).ok(),
             })
         };
         let plan = plan_with(self, &|planner| planner.plan(query));
@@ -457,6 +474,20 @@ impl Executor {
         }
         name_equivalents(EngineError { code, message }, &run.text)
     }
+}
+
+/// The same request with an algorithm for joins that needs no equality; `None` if it already names an algorithm.
+fn with_merge_joins(run: &Run) -> Option<Run> {
+    let statement = Statement::parse(run).ok()?;
+    if statement.setting_names().any(|name| name == JOIN_ALGORITHM) {
+        return None;
+    }
+
+    let mut merging = run.clone();
+    merging
+        .settings
+        .insert(JOIN_ALGORITHM.into(), MERGE_JOIN_FIRST.into());
+    Some(merging)
 }
 
 fn current_database(run: &Run) -> &str {

@@ -201,7 +201,7 @@ impl Node {
                         let rows = self.rows[&request.table_id].len();
                         self.send(Request::RowEstimate(RowEstimate {
                             rows: rows as u64,
-                            row_bytes: 0,
+                            ..RowEstimate::default()
                         }));
                     }
                     Event::Done(done) => break answer.done = done,

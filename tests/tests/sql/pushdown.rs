@@ -3,6 +3,7 @@
 //! `SQL_STATEMENTS` sets the number of random statements.
 
 mod conditions;
+mod fields;
 mod joins;
 mod local_days;
 mod rankings;

@@ -246,7 +246,8 @@ fn corrupt_file_fails_the_statement_and_never_shortens_its_result() {
     let file_name = files[18].file_name().unwrap().to_str().unwrap();
     for statement in [
         "SELECT sum(v) FROM m",
-        "SELECT v FROM m ORDER BY v DESC LIMIT 1",
+        "SELECT v FROM m ORDER BY v LIMIT 1",
+        "SELECT count() FROM m WHERE v < 5",
         "SELECT (SELECT max(v) FROM m)",
         "SELECT 1 WHERE 2 IN (SELECT v FROM m)",
         "SELECT count() FROM (SELECT 2.0 AS v) AS a LEFT JOIN m AS b ON a.v = b.v",

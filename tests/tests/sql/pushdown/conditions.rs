@@ -360,6 +360,7 @@ impl<'a> Generator<'a> {
             _ => match super::shortcuts::templates(kind)
                 .or_else(|| super::rankings::templates(kind))
                 .or_else(|| super::joins::templates(kind))
+                .or_else(|| super::fields::templates(kind))
             {
                 Some(templates) => templates,
                 None => return self.token(kind),

@@ -1,5 +1,6 @@
 //! Swapping the sides of a join, and narrowing the right side of an `ASOF JOIN`, never change a result.
 
+use std::collections::BTreeSet;
 use std::fs;
 
 use process_tests::random::{SeededRng, seed_or};
@@ -157,6 +158,13 @@ const ORDERS: &[(&str, bool)] = &[
     ("SELECT count() FROM alarm AS a, cpu AS b WHERE $K", true),
     ("SELECT count() FROM cpu AS a JOIN cpu AS b ON a.n = b.n WHERE a.time = '2021-03-28'", true),
     ("SELECT count() FROM cpu WHERE time IN (SELECT b.time FROM $J)", true),
+    ("SELECT count(b.v) FROM alarm AS a LEFT JOIN cpu AS b ON $K AND b.v > a.v", true),
+    ("SELECT count(b.v) FROM alarm AS a RIGHT JOIN cpu AS b ON a.host = b.host AND b.time > a.time", true),
+    ("SELECT count(b.v) FROM alarm AS a LEFT JOIN cpu AS b ON a.host = b.host", true),
+    ("SELECT count(b.v) FROM alarm AS a LEFT JOIN cpu AS b ON a.host = b.host AND b.time BETWEEN a.time AND a.time + INTERVAL 5 MINUTE", false),
+    ("SELECT count(b.v) FROM alarm AS a LEFT JOIN cpu AS b ON a.time = b.time AND b.v > a.v", false),
+    ("SELECT count(b.v) FROM alarm AS a LEFT JOIN cpu AS b ON a.host = b.host AND a.v > 1", false),
+    ("SELECT count(b.v) FROM alarm AS a FULL JOIN cpu AS b ON a.host = b.host AND a.v > 1", false),
     ("SELECT count() FROM cpu AS a JOIN alarm AS b ON $K", false),
     ("SELECT count() FROM cpu AS a JOIN cpu AS b ON $K", false),
     ("SELECT count() FROM $J WHERE b.time = '2021-03-28'", false),
@@ -319,7 +327,7 @@ fn join_without_the_time_as_a_key_is_swapped_only_if_its_left_rows_are_surely_sm
     ] {
         for (join, keys, has_time) in [
             ("JOIN", "USING (host)", false),
-            ("LEFT JOIN", "ON a.host = b.host AND a.f0 >= 1", false),
+            ("RIGHT JOIN", "ON a.host = b.host AND a.f0 >= 1", false),
             (
                 "FULL JOIN",
                 "ON a.host = b.host AND toDate(a.time) = toDate(b.time)",
@@ -446,4 +454,69 @@ fn asof_join_that_runs_out_of_memory_names_a_setting_with_which_it_succeeds() {
     let advice = &error[error.find("SETTINGS join_algorithm").expect(&error)..];
     let (settings, _) = advice.split_once(',').unwrap();
     assert_eq!(sql.value(&format!("{statement} {settings}")), json!(100));
+}
+
+#[test]
+fn asof_join_without_an_equality_finds_the_nearest_time_in_each_direction() {
+    let mut rng = SeededRng::new(seed_or(1));
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    let [inside, outside] = ["inside", "outside"].map(|name| {
+        let times: BTreeSet<usize> = (0..60).map(|_| rng.below(150)).collect();
+        let lines: String = times
+            .iter()
+            .map(|time| format!("{name} n={time}i {time}\n"))
+            .collect();
+        sql.write(&lines);
+        times
+    });
+
+    for condition in [
+        "ON a.time >= b.time",
+        "ON a.time > b.time",
+        "ON a.time <= b.time",
+        "ON b.time > a.time",
+        "USING (time)",
+    ] {
+        let nearest = |time: usize| match condition {
+            "ON a.time > b.time" => outside.range(..time).next_back(),
+            "ON a.time <= b.time" => outside.range(time..).next(),
+            "ON b.time > a.time" => outside.range(time + 1..).next(),
+            _ => outside.range(..=time).next_back(),
+        };
+        for join in ["ASOF JOIN", "ASOF LEFT JOIN"] {
+            let expected: Vec<_> = inside
+                .iter()
+                .map(|time| (time, nearest(*time)))
+                .filter(|(_, other)| other.is_some() || join == "ASOF LEFT JOIN")
+                .collect();
+            let statement = format!(
+                "SELECT a.n AS x, b.n AS y FROM inside AS a {join} outside AS b {condition} ORDER BY x SETTINGS max_block_size = 7"
+            );
+            assert_eq!(sql.rows(&statement), json!(expected), "{statement}");
+        }
+    }
+}
+
+#[test]
+fn asof_join_without_an_equality_works_beside_other_joins_or_names_a_key_with_which_it_does() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    sql.write("inside v=1 20\noutside w=10 10\noutside w=30 30");
+    let statement = "SELECT w FROM inside AS a ASOF JOIN outside AS b ON a.time >= b.time";
+
+    for other in [
+        format!("SELECT ({statement})"),
+        format!("SELECT w FROM outside LEFT SEMI JOIN ({statement}) AS c USING (w)"),
+    ] {
+        assert_eq!(sql.value(&other), json!(10), "{other}");
+    }
+
+    let hashed = format!("{statement} SETTINGS join_algorithm = 'hash'");
+    let error = sql.error(&hashed, 400);
+    let (_, condition) = error.split_once("as in ").expect(&error);
+    assert_eq!(
+        sql.value(&hashed.replace("ON a.time >= b.time", condition)),
+        json!(10)
+    );
 }

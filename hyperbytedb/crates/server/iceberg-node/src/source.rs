@@ -17,7 +17,7 @@ use ownership::Mark;
 use points::calendar::DAY_NS;
 use query::context::QueryContext;
 use query::error::QueryError;
-use query::read::{TableColumn, TableRange, scan_table};
+use query::read::{PointSelection, TableColumn, TableRange, scan_table};
 use replication::Duty;
 use sql::{SqlColumn, table_columns};
 use storage::{Database, Engine, ReadView, Schema, StorageError, Table, TimeSpan};
@@ -216,7 +216,7 @@ impl Source for NodeSource {
             &day_view.view,
             &columns,
             &ranges,
-            None,
+            PointSelection::ALL,
             &context,
             |arrays| {
                 let arrays = (0..).zip(arrays);

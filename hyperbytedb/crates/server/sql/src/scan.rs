@@ -1,5 +1,7 @@
 //! Serves the engine's requests for rows. Each request is validated and authorized, since the engine is not trusted.
 
+mod cells;
+mod fields;
 mod request;
 
 use std::collections::{BTreeMap, HashSet};
@@ -13,10 +15,11 @@ use arrow_schema::ArrowError;
 use auth::Identity;
 use query::context::QueryContext;
 use query::error::QueryError;
-use query::read::{TableColumn, aggregate_table, scan_table};
+use query::read::{PointSelection, TableColumn, aggregate_table, scan_table};
 use sql_protocol::{EstimateRows, OpenScan, RowEstimate};
 use storage::{Engine, ReadView, TimeSpan};
 
+use self::cells::estimate_cells;
 use self::request::ScanRequest;
 use crate::catalog::{VisibleTable, read_forbidden};
 use crate::error::SqlError;
@@ -78,6 +81,7 @@ impl<'a> ScanSource<'a> {
             table_id,
             ranges,
             columns,
+            bucket_ns,
         }: EstimateRows,
         context: &QueryContext,
     ) -> Result<RowEstimate, SqlError> {
@@ -91,17 +95,18 @@ impl<'a> ScanSource<'a> {
         let TableScan { view, request } = self.open(&scan, 1)?;
 
         let mut column_ids = Vec::new();
-        let mut tag_bytes = 0;
+        let mut tags = Vec::new();
         for column in &request.columns {
             match column {
                 TableColumn::Time => {}
-                TableColumn::Tag(key) => tag_bytes += longest_tag_value(&view, key),
+                TableColumn::Tag(key) => tags.push(key.as_str()),
                 TableColumn::Field(field) => {
                     column_ids.extend(view.find_column(&field.name, field.field_type));
                 }
             }
         }
 
+        let tag_bytes: u64 = tags.iter().map(|key| longest_tag_value(&view, key)).sum();
         let mut estimate = RowEstimate::default();
         for range in &request.ranges {
             let mut part = view.within(range.time);
@@ -112,6 +117,12 @@ impl<'a> ScanSource<'a> {
             let row_bytes = tag_bytes + part.local_row_bytes(range.time, &column_ids);
             estimate.row_bytes = estimate.row_bytes.max(row_bytes);
             estimate.rows += part.prorate_slice_rows(range.time);
+
+            if bucket_ns > 0 {
+                let cells = estimate_cells(&part, &tags, bucket_ns.cast_unsigned());
+                estimate.series_buckets += cells.of_series;
+                estimate.cells += cells.of_groups;
+            }
         }
         Ok(estimate)
     }
@@ -203,11 +214,19 @@ impl TableScan {
         match &request.partials {
             Some(partials) => aggregate_table(view, partials, &ranges, context, write)?,
             None if request.top.is_empty() => {
-                scan_table(view, columns, &ranges, None, context, write)?
+                let selection = PointSelection::Matching(&request.comparisons);
+                scan_table(view, columns, &ranges, selection, context, write)?
             }
             None => {
                 for top in &request.top {
-                    scan_table(view, columns, &ranges, Some(top), context, &mut write)?;
+                    scan_table(
+                        view,
+                        columns,
+                        &ranges,
+                        PointSelection::Top(top),
+                        context,
+                        &mut write,
+                    )?;
                 }
             }
         }

@@ -12,11 +12,12 @@ use query::expression::TextPattern;
 use query::read::{
     NewestPoints, PartialAggregates, PointOrder, TableColumn, TablePeriod, TableRange, TopPoints,
 };
-use query::scan::{AggregateCall, AggregateFunction, BucketInterval};
+use query::scan::{AggregateCall, AggregateFunction, BucketInterval, FieldComparison};
 use query::scan_stats::Pushdown;
 use sql_protocol::{OpenScan, PartialCall, PartialFunction, Period, ScanRange, TopRows};
 use storage::{SeriesFilter, TimeSpan, arrow_type};
 
+use super::fields::exact_comparison;
 use crate::error::SqlError;
 use crate::table::SqlColumn;
 
@@ -27,6 +28,8 @@ const PERIODS_MAX: usize = 1024;
 const TOP_ROWS_MAX: usize = 2;
 /// A scan compiles only so many patterns, and ignores the others.
 const PATTERNS_MAX: usize = 128;
+/// The same for conditions on fields.
+const COMPARISONS_MAX: usize = 64;
 
 pub(super) struct ScanRequest {
     pub columns: Vec<TableColumn>,
@@ -36,6 +39,7 @@ pub(super) struct ScanRequest {
     /// The position of each sum as a float in the stream, with that of its count.
     float_sums: Vec<(usize, usize)>,
     pub top: Vec<TopPoints>,
+    pub comparisons: Vec<FieldComparison>,
 }
 
 impl ScanRequest {
@@ -57,6 +61,7 @@ impl ScanRequest {
             top: (request.top.iter())
                 .map(|top| top_points(top, request, table))
                 .collect::<Result<_, _>>()?,
+            comparisons: field_comparisons(request, table)?,
         };
         scan.add_ranges(request, table)?;
         if let Some(partials) = &request.partials {
@@ -230,7 +235,33 @@ fn top_points(
         count: top.count.max(1) as usize,
         is_ascending: top.is_ascending,
         required_fields: requested_fields(&top.required_fields)?,
+        is_across_series: top.is_across_series,
     })
+}
+
+fn field_comparisons(
+    request: &OpenScan,
+    table: &[SqlColumn],
+) -> Result<Vec<FieldComparison>, SqlError> {
+    let are_allowed =
+        request.newest.is_empty() && request.partials.is_none() && request.top.is_empty();
+
+    let mut comparisons = Vec::new();
+    for condition in request.fields.iter().take(COMPARISONS_MAX) {
+        match find_column(table, condition.column)? {
+            TableColumn::Field(field)
+                if are_allowed && request.columns.contains(&condition.column) =>
+            {
+                comparisons.extend(exact_comparison(field, condition));
+            }
+            _ => {
+                return Err(SqlError::protocol(
+                    "the scan cannot have these conditions on fields",
+                ));
+            }
+        }
+    }
+    Ok(comparisons)
 }
 
 /// `None` counts the points.

@@ -22,11 +22,15 @@ use crate::scan_budget::ScanBudget;
 
 /// If fewer than one in this many rows match, further columns are read for the matching rows only.
 const SPARSE_MATCH_RATIO: usize = 4;
+/// A lenient filter copies the matching rows only if that removes more than one in this many rows.
+const LENIENT_REMOVAL_RATIO: usize = 8;
 
 /// A conjunction of terms; a row must match all of them.
 pub struct RowFilter {
     terms: Vec<FilterTerm>,
     pages: Option<PageFilter>,
+    /// Whether the caller tests the rows again, so that some may be returned although they do not match.
+    is_lenient: bool,
     context: QueryContext,
 }
 
@@ -50,7 +54,24 @@ impl RowFilter {
         Self {
             terms: terms.map(|term| FilterTerm::new(term, layout)).collect(),
             pages: PageFilter::new(condition, layout),
+            is_lenient: false,
             context: context.clone(),
+        }
+    }
+
+    /// Lets the filter return rows that do not match, if that is cheaper than removing them.
+    pub fn make_lenient(&mut self) {
+        self.is_lenient = true;
+    }
+
+    /// Returns true if the rows that are not in a mask of matches are to be removed.
+    #[must_use]
+    pub fn should_remove_others(&self, matches: &BooleanBuffer) -> bool {
+        let others = matches.len() - matches.count_set_bits();
+        if self.is_lenient {
+            others * LENIENT_REMOVAL_RATIO > matches.len()
+        } else {
+            others > 0
         }
     }
 
@@ -164,7 +185,7 @@ impl RowFilter {
         }
 
         Ok(match (rows, match_mask) {
-            (Some(rows), Some(mask)) if mask.count_set_bits() < rows.len() => {
+            (Some(rows), Some(mask)) if self.should_remove_others(&mask) => {
                 Some(rows.take(&set_indices(&mask), None)?)
             }
             (rows, _) => rows,

@@ -4,6 +4,7 @@
 //! `count(*)` would change with the select list. A point exists as long as any of its fields has a value.
 
 mod ends;
+mod extremes;
 mod newest;
 mod partials;
 mod top;
@@ -15,15 +16,17 @@ use arrow_array::{ArrayRef, TimestampNanosecondArray};
 use points::FieldType;
 use storage::{ReadView, Rows, SeriesFilter, SeriesId, SeriesSet, TimeSpan, tag_array};
 
+use self::extremes::ExtremeSearch;
 pub use self::newest::NewestPoints;
 pub use self::partials::{PartialAggregates, TablePeriod, aggregate_table};
 pub use self::top::{PointOrder, TopPoints};
-use super::units::{ScanUnits, has_any_value};
+use super::units::{ScanUnit, ScanUnits, has_any_value};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::expression::column::arrow_error;
 use crate::read::field::field_array;
-use crate::scan::{FieldRef, Scan, ScanOutput};
+use crate::read::layout::FieldColumn;
+use crate::scan::{Condition, FieldComparison, FieldRef, Scan, ScanOutput};
 
 /// The contents of a column.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -41,6 +44,18 @@ pub struct TableRange {
     pub time: TimeSpan,
     /// `None` selects all series.
     pub series: Option<SeriesFilter>,
+}
+
+/// Which of the points in its ranges a scan needs. It may return others too.
+#[derive(Debug, Clone, Copy)]
+pub enum PointSelection<'a> {
+    /// The points that meet all these comparisons.
+    Matching(&'a [FieldComparison]),
+    Top(&'a TopPoints),
+}
+
+impl PointSelection<'_> {
+    pub const ALL: Self = Self::Matching(&[]);
 }
 
 /// A time range that overlaps no other segment of its scan, and the series to read in it.
@@ -62,7 +77,7 @@ impl Segment {
 }
 
 /// Passes each point that lies in any of `ranges` to `visit`, once, in non-empty batches with one array for each of
-/// `columns`. With `top`, it may leave out all other points. Stops early if `visit` returns false.
+/// `columns`. It may leave out the points that are not in `selection`. Stops early if `visit` returns false.
 ///
 /// # Errors
 /// When a file is missing or corrupt, or the query is cancelled.
@@ -70,7 +85,7 @@ pub fn scan_table(
     view: &ReadView,
     columns: &[TableColumn],
     ranges: &[TableRange],
-    top: Option<&TopPoints>,
+    selection: PointSelection<'_>,
     context: &QueryContext,
     mut visit: impl FnMut(Vec<ArrayRef>) -> bool,
 ) -> Result<(), QueryError> {
@@ -78,13 +93,20 @@ pub fn scan_table(
         TableColumn::Field(field) => Some(field.clone()),
         TableColumn::Time | TableColumn::Tag(_) => None,
     });
-    let reader = PointReader::new(view, fields.collect(), context);
+    let mut reader = PointReader::new(view, fields.collect(), context);
+    let mut extremes = None;
+    match selection {
+        PointSelection::Matching(comparisons) => reader.prefer_matches(comparisons),
+        PointSelection::Top(top) => extremes = ExtremeSearch::new(top),
+    }
+
     for segment in open_segments(view, ranges, context)? {
         let part = segment.view(view, TimeSpan::ALL);
         let send = |rows: &Rows, units: &ScanUnits| Ok(visit(project(rows, columns, units)?));
-        let goes_on = match top {
-            Some(top) => top.read(&reader, part, send)?,
-            None => reader.read(part, send)?,
+        let goes_on = match (&mut extremes, selection) {
+            (Some(search), _) => search.read(&reader, part, send)?,
+            (None, PointSelection::Top(top)) => top.read(&reader, part, send)?,
+            (None, PointSelection::Matching(_)) => reader.read(part, send)?,
         };
         if !goes_on {
             break;
@@ -110,29 +132,52 @@ impl<'a> PointReader<'a> {
         }
     }
 
+    /// Makes the reader leave out the points that fail a comparison, unless they are few.
+    fn prefer_matches(&mut self, comparisons: &[FieldComparison]) {
+        if !comparisons.is_empty() {
+            let terms = comparisons.iter().cloned().map(Condition::Field).collect();
+            self.scan.filter = Some(Condition::all(terms).into());
+        }
+    }
+
     /// Passes the points of a part of the table to `visit`, in non-empty batches. Returns false as soon as that does.
     fn read(
         &self,
-        mut view: ReadView,
+        view: ReadView,
         mut visit: impl FnMut(&Rows, &ScanUnits) -> Result<bool, QueryError>,
     ) -> Result<bool, QueryError> {
-        let context = self.context;
-        view.keep_points_without_columns();
-        let units = ScanUnits::from_view(view, &self.scan, true, 1, context)?;
-        let mut visit_points = |mut rows: Arc<Rows>| {
-            if self.checks_points {
-                rows = without_empty_rows(rows)?;
-            }
-            Ok(rows.is_empty() || visit(&rows, &units)?)
-        };
-
+        let units = self.list_units(view)?;
         for (view, unit) in units.all() {
-            context.check()?;
-            if !units.visit_while(view, unit, context, &mut visit_points)? {
+            if !self.read_unit(&units, view, unit, &mut visit)? {
                 return Ok(false);
             }
         }
         Ok(true)
+    }
+
+    fn list_units(&self, mut view: ReadView) -> Result<ScanUnits, QueryError> {
+        view.keep_points_without_columns();
+        let fully_filtered = self.scan.filter.is_none();
+        let mut units = ScanUnits::from_view(view, &self.scan, fully_filtered, 1, self.context)?;
+        units.make_filter_lenient();
+        Ok(units)
+    }
+
+    /// As [`Self::read`], for one unit and the view of its list.
+    fn read_unit(
+        &self,
+        units: &ScanUnits,
+        view: &ReadView,
+        unit: &ScanUnit,
+        mut visit: impl FnMut(&Rows, &ScanUnits) -> Result<bool, QueryError>,
+    ) -> Result<bool, QueryError> {
+        self.context.check()?;
+        units.visit_while(view, unit, self.context, &mut |mut rows| {
+            if self.checks_points {
+                rows = without_empty_rows(rows)?;
+            }
+            Ok(rows.is_empty() || visit(&rows, units)?)
+        })
     }
 }
 
@@ -313,11 +358,15 @@ fn field_columns(
 }
 
 fn field_values(rows: &Rows, field: &FieldRef, units: &ScanUnits) -> Result<ArrayRef, QueryError> {
+    field_array(field_column(field, units)?, rows).map_err(|error| arrow_error(&error))
+}
+
+fn field_column<'a>(field: &FieldRef, units: &'a ScanUnits) -> Result<&'a FieldColumn, QueryError> {
     let FieldRef { name, field_type } = field;
     let index = units.layout.field_index(name, *field_type).ok_or_else(|| {
         QueryError::Internal(format!("field {name} is missing from the scan layout"))
     })?;
-    field_array(&units.layout.fields[index], rows).map_err(|error| arrow_error(&error))
+    Ok(&units.layout.fields[index])
 }
 
 #[cfg(test)]

@@ -360,6 +360,13 @@ impl ScanUnits {
         self.filter.as_ref()
     }
 
+    /// See [`RowFilter::make_lenient`].
+    pub fn make_filter_lenient(&mut self) {
+        if let Some(filter) = &mut self.filter {
+            filter.make_lenient();
+        }
+    }
+
     /// Reads a unit at once, whatever its size. Only [`ScanUnits::visit_while`] may call this, since it bounds the size.
     ///
     /// # Errors
@@ -446,7 +453,7 @@ impl ScanUnits {
             return Ok(rows);
         };
         let mask = filter.mask(&rows, &self.view, &self.layout)?;
-        Ok(if mask.count_set_bits() < rows.len() {
+        Ok(if filter.should_remove_others(&mask) {
             Arc::new(rows.take(&set_indices(&mask), None)?)
         } else {
             rows

@@ -254,12 +254,12 @@ fn highest<T: ArrowPrimitiveType>(
 }
 
 /// Keeps the order of the integers.
-fn integer_score(value: i64) -> u64 {
+pub(super) fn integer_score(value: i64) -> u64 {
     value.abs_diff(i64::MIN)
 }
 
 /// Keeps the order of the floats, and gives both zeros the same score. No stored value is NaN.
-fn float_score(value: f64) -> u64 {
+pub(super) fn float_score(value: f64) -> u64 {
     let magnitude = value.abs().to_bits().cast_signed();
     integer_score(if value < 0.0 { -magnitude } else { magnitude })
 }

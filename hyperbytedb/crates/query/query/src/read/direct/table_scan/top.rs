@@ -19,6 +19,8 @@ pub struct TopPoints {
     pub is_ascending: bool,
     /// Only the points that have all these fields count.
     pub required_fields: Vec<FieldRef>,
+    /// Whether only the first `count` points of all series together are needed, with their ties.
+    pub is_across_series: bool,
 }
 
 /// What the points of a series are sorted by.
@@ -90,7 +92,7 @@ impl TopPoints {
 }
 
 /// The rows that have all the fields; `None` if all do.
-fn with_fields(
+pub(super) fn with_fields(
     rows: &Rows,
     fields: &[FieldRef],
     units: &ScanUnits,

@@ -1,0 +1,62 @@
+//! Estimates how many partial aggregates a scan would compute and send.
+
+use storage::{ReadView, SeriesSet, TimeSpan};
+
+/// The number of combinations of a series or a group with a time bucket that have a row.
+#[derive(Default)]
+pub(super) struct CellCounts {
+    pub of_series: u64,
+    pub of_groups: u64,
+}
+
+/// Assumes that each file and run has its rows spread evenly over its time and its series. The series that agree in
+/// `tags` form a group.
+pub(super) fn estimate_cells(view: &ReadView, tags: &[&str], bucket_ns: u64) -> CellCounts {
+    let max_groups = count_combinations(view, tags);
+    let selected = view.selection().map_or(u64::MAX, SeriesSet::len);
+    let files = view
+        .files
+        .iter()
+        .map(|file| (file.time_span(), file.series, file.rows));
+    let runs = view.runs.iter().map(|run| {
+        (
+            run.time_span(),
+            run.max_series_count(),
+            run.rows.len() as u64,
+        )
+    });
+
+    let mut counts = CellCounts::default();
+    for (time, series, rows) in files.chain(runs) {
+        let read_time = time.intersect(view.time);
+        if read_time.is_empty() {
+            continue;
+        }
+
+        let buckets = length(read_time) / bucket_ns as f64;
+        let rows_per_series = rows as f64 / series.max(1) as f64 * length(read_time) / length(time);
+        let series = series.min(selected);
+        let of_series = series as f64 * buckets.ceil().min(rows_per_series);
+        let of_groups = series.min(max_groups) as f64 * buckets.ceil();
+
+        counts.of_series += of_series as u64;
+        counts.of_groups += of_groups.min(of_series) as u64;
+    }
+    counts
+}
+
+/// In nanoseconds.
+fn length(time: TimeSpan) -> f64 {
+    time.last.abs_diff(time.first) as f64 + 1.0
+}
+
+/// The number of ways to combine the values that the tags have anywhere in the table.
+fn count_combinations(view: &ReadView, tags: &[&str]) -> u64 {
+    view.table.with_series(|index| {
+        tags.iter()
+            .filter_map(|tag| index.tag_index().values(tag))
+            .fold(1, |count: u64, values| {
+                count.saturating_mul(values.len().max(1) as u64)
+            })
+    })
+}
