@@ -120,7 +120,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("export-formats", &["correction-protocol", "export-protocol", "influxql", "points", "storage"]),
     ("api-types", &["storage"]),
     ("migration-protocol", &["influxql", "points", "storage"]),
-    ("iceberg", &["export-protocol", "file-store", "ownership"]),
+    ("iceberg", &["dashboards", "export-protocol", "file-store", "ownership"]),
     ("mirror", &["ownership", "s3", "storage", "storage-settings"]),
     ("http-server", &["http-common"]),
     ("auth", &["influxql", "query", "storage"]),
@@ -152,12 +152,13 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("correct", &["client", "correction-protocol", "influxql", "points", "re2-syntax"]),
     ("import", &["client", "export-protocol", "file-formats", "influxql", "points"]),
     ("migrate", &[
-        "client", "flux-syntax", "influxdb-files", "influxql", "migration-protocol", "points", "storage", "task-script",
+        "client", "dashboards", "flux-syntax", "influxdb-files", "influxql", "migration-protocol", "points", "storage",
+        "task-script",
     ]),
     ("commands", &[
-        "api-types", "client", "config", "doctor", "export-formats", "file-formats", "file-store", "iceberg", "import",
-        "influxdb-files", "influxql", "migrate", "migration-protocol", "mirror", "ownership", "points", "s3",
-        "storage", "storage-settings", "task-script",
+        "api-types", "client", "config", "dashboards", "doctor", "export-formats", "file-formats", "file-store",
+        "flux-syntax", "iceberg", "import", "influxdb-files", "influxql", "migrate", "migration-protocol", "mirror",
+        "ownership", "points", "s3", "storage", "storage-settings", "task-script",
     ]),
 ];
 

@@ -3,6 +3,7 @@
 mod commands;
 mod configs;
 mod restore;
+mod templates;
 mod write;
 
 use std::fs;

@@ -14,6 +14,7 @@ mod certificates;
 mod commands;
 mod convert;
 mod correct;
+mod demo;
 mod doctor;
 mod export_destinations;
 mod first_start;

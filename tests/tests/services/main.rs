@@ -9,6 +9,7 @@ mod collectd;
 mod columnar;
 mod console;
 mod continuous_queries;
+mod dashboards;
 mod graphite;
 mod listener_losses;
 mod listeners;

@@ -246,7 +246,10 @@ fn list(
     };
 
     let buckets: Option<Vec<Value>> = engine.with_schema(|schema| {
-        let databases = schema.databases.values();
+        let databases = schema
+            .databases
+            .values()
+            .filter(|database| database.name != auth::DASHBOARDS_DATABASE);
         let policies = databases.flat_map(|database| {
             let policies = database.policies.iter();
             policies.map(move |policy| (database, policy))

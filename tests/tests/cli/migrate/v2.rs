@@ -1,6 +1,8 @@
 //! Migrates an InfluxDB 2.x. No package has one, so a real 1.x writes the shards and `meta.db`, whose formats 2.x has
 //! kept, and the test writes the Bolt file around them.
 
+mod dashboards;
+
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};

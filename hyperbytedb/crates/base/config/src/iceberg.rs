@@ -21,8 +21,8 @@ section! {
         pub interval: DurationSetting = "1h".into(),
         /// How long replaced files and snapshots stay, for the sake of queries that are still reading them.
         pub keep: DurationSetting = "1d".into(),
-        /// The databases to export. Empty = all except `_internal`. In the environment variable, separate entries
-        /// with commas.
+        /// The databases to export. Empty = all except `_internal` and `_dashboards`. In the environment variable,
+        /// separate entries with commas.
         pub databases: Vec<String> = Vec::new(),
     }
 }

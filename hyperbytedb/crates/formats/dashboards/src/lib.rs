@@ -12,6 +12,7 @@ mod variables;
 pub mod views;
 mod web_export;
 mod yaml;
+mod yaml_writer;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -20,6 +21,7 @@ pub use self::dashboard::{Dashboard, InvalidDashboard, MAX_DASHBOARD_BYTES};
 pub use self::export::to_template;
 pub use self::template::{Kind, Resource, Template, TemplateError, gather_dashboards};
 pub use self::variables::{Definitions, add_used_variables, by_name};
+pub use self::yaml_writer::to_yaml;
 
 /// The database in which a node keeps its dashboards.
 pub const DATABASE: &str = "_dashboards";

@@ -128,7 +128,10 @@ impl TreeBuilder<'_> {
     fn build_object(&mut self, depth: usize) -> Result<Value, TemplateError> {
         let mut members = Members::new();
         loop {
-            let mut key = match self.next_event()? {
+            let event = self.next_event()?;
+            let is_merge =
+                matches!(&event, Event::Scalar(text, TScalarStyle::Plain, ..) if text == MERGE_KEY);
+            let mut key = match event {
                 Event::MappingEnd => return Ok(Value::Object(members)),
                 // A key keeps its spelling, even if it looks like a number.
                 Event::Scalar(text, _, 0, _) => Value::String(text),
@@ -141,7 +144,7 @@ impl TreeBuilder<'_> {
 
             let first = self.next_event()?;
             let value = self.build(first, depth + 1)?;
-            if key == MERGE_KEY && (value.is_object() || value.is_array()) {
+            if is_merge && (value.is_object() || value.is_array()) {
                 merge(&mut members, &value);
             } else {
                 members.insert(key, value);
@@ -160,6 +163,11 @@ fn merge(members: &mut Members, merged: &Value) {
 fn scalar(text: String, style: TScalarStyle, tag: Option<&Tag>) -> Value {
     if style != TScalarStyle::Plain || tag.is_some_and(|tag| tag.suffix == "str") {
         return Value::String(text);
+    }
+
+    // The library reads an integer beyond the signed ones as a float.
+    if let Ok(unsigned) = text.parse::<u64>() {
+        return unsigned.into();
     }
 
     let resolved = Yaml::from_str(&text);

@@ -31,9 +31,7 @@ pub const BUCKET_POLICY: &str = "autogen";
 const MAX_BOLT_BYTES: u64 = 2 << 30;
 
 /// The tables that have no equivalent, each with the name of a row.
-const UNUSED_TABLES: [(&str, &str); 5] = [
-    ("dashboardsv2", "dashboard"),
-    ("variablesv1", "variable"),
+const UNUSED_TABLES: [(&str, &str); 3] = [
     ("labelsv1", "label"),
     ("scraperv2", "scraper"),
     ("telegrafv1", "Telegraf configuration"),
@@ -59,7 +57,7 @@ pub struct Installation {
     /// With those that run checks and notification rules.
     pub tasks: Vec<Task>,
     pub secrets: Vec<Secret>,
-    /// The number of things of each kind that are not read, such as `dashboard`. No number is 0.
+    /// The number of things of each kind that are not read, such as `label`. No number is 0.
     pub unused: Vec<(&'static str, usize)>,
     pub extras: Extras,
 }
@@ -67,7 +65,7 @@ pub struct Installation {
 /// The rows of a table by their keys. They are not parsed, so that none of them can stop a migration.
 pub type JsonRows = BTreeMap<String, Vec<u8>>;
 
-/// What the node has no use for, but other programs have. The keys are ids.
+/// What InfluxDB's web interface keeps. The keys are ids.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Extras {
     pub dashboards: JsonRows,

@@ -5,7 +5,7 @@
 //! mappings: see [`require_mapping_rights`] and [`require_right_to_unused_name`].
 
 use api_types::{MappingBody, MappingList, MappingResponse};
-use auth::{Identity, generate_id};
+use auth::{DASHBOARDS_DATABASE, Identity, generate_id};
 use services::statements::check_name;
 use storage::{
     Action, Bucket, Database, Mapping, OrganizationChange, OrganizationError, ResourceId,
@@ -31,7 +31,10 @@ fn entries(schema: &Schema) -> impl Iterator<Item = MappingEntry<'_>> {
     let stored = schema
         .mappings()
         .map(|(mapping, bucket)| (mapping.clone(), bucket, false));
-    let implicit = schema.buckets().filter_map(|bucket| {
+    let listed = schema
+        .buckets()
+        .filter(|bucket| bucket.database.name != DASHBOARDS_DATABASE);
+    let implicit = listed.filter_map(|bucket| {
         let mapping = Mapping {
             id: bucket.id(),
             database: bucket.database.name.clone(),

@@ -13,15 +13,15 @@ use crate::source::{NodeListing, Source, TableName};
 use crate::table::{export_table, may_take_over_from_peer};
 use crate::{IcebergError, Result};
 
-/// The node's statistics, which are exported only on request.
-const INTERNAL_DATABASE: &str = "_internal";
+/// InfluxDB's statistics and the node's dashboards, which are exported only on request.
+const SYSTEM_DATABASES: [&str; 2] = ["_internal", dashboards::DATABASE];
 /// During a long run, finished tables appear in the catalog this often.
 const INDEX_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What to export.
 #[derive(Debug, Clone, Default)]
 pub struct ExportOptions {
-    /// Empty for all databases but `_internal`.
+    /// Empty for all databases but `_internal` and `_dashboards`.
     pub databases: Vec<String>,
     pub policy: Option<String>,
     pub measurement: Option<String>,
@@ -175,7 +175,9 @@ impl ExportOptions {
     /// `directory` is an encoded name.
     fn selects_database(&self, directory: &str) -> bool {
         if self.databases.is_empty() {
-            return directory != encode_name(INTERNAL_DATABASE);
+            return SYSTEM_DATABASES
+                .iter()
+                .all(|name| encode_name(name) != directory);
         }
         let mut names = self.databases.iter();
         names.any(|name| encode_name(name) == directory)

@@ -1,4 +1,6 @@
-//! `hyperbytedb demo`: writes sample data.
+//! `hyperbytedb demo`: writes sample data, and stores a dashboard that shows it.
+
+mod dashboard;
 
 use std::f64::consts::TAU;
 use std::fmt::Write;
@@ -11,6 +13,7 @@ use client::output::{report_outcome, warn};
 use client::retry::Repetition;
 use hyper::Method;
 
+const DEFAULT_DATABASE: &str = "demo";
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const WRITE_INTERVAL: Duration = Duration::from_secs(1);
 const CITIES: [(&str, f64); 4] = [
@@ -20,11 +23,11 @@ const CITIES: [(&str, f64); 4] = [
     ("osaka", 16.0),
 ];
 
-/// Write sample data: an hour of history, then one point per second for several hosts and cities
+/// Write sample data, with a dashboard: an hour of history, then one point per second for several hosts and cities
 #[derive(Debug, Clone, Args)]
 pub struct DemoCommand {
     /// Database to write to, created if needed
-    #[arg(long, visible_alias = "db", default_value = "demo")]
+    #[arg(long, visible_alias = "db", default_value = DEFAULT_DATABASE)]
     database: String,
     /// Retention policy to write to, which must exist (default: the database's default policy)
     #[arg(long = "rp", visible_alias = "retention-policy", value_name = "POLICY")]
@@ -71,6 +74,9 @@ fn write_sample_data(command: &DemoCommand) -> Result<(), ConnectionError> {
         let response = session.send(Method::POST, &path, "text/plain", body, REQUEST_TIMEOUT)?;
         let body = session.check_status(response)?;
         session.read_to_end(body)?;
+        if tick == 1 {
+            install_dashboard(command);
+        }
         if command
             .seconds
             .is_some_and(|seconds| u64::from(tick) > seconds)
@@ -82,7 +88,19 @@ fn write_sample_data(command: &DemoCommand) -> Result<(), ConnectionError> {
     Ok(())
 }
 
-/// Says what the command writes and when it ends, because it prints nothing else.
+/// The points are useful without it, so a failure, as on an older node, is only a warning.
+fn install_dashboard(command: &DemoCommand) {
+    let bucket = match command.policy.as_deref() {
+        None | Some("") => command.database.clone(),
+        Some(policy) => format!("{}/{policy}", command.database),
+    };
+    warn(&match dashboard::install(&command.connection, &bucket) {
+        Ok(name) => format!("The dashboard {name:?} shows them, under Dashboards in the console."),
+        Err(error) => format!("warning: cannot store the dashboard for these points: {error}"),
+    });
+}
+
+/// Says what the command writes and when it ends, because it reports no progress.
 fn announcement(command: &DemoCommand) -> String {
     let end = match command.seconds {
         Some(seconds) => format!("This ends after {seconds} s."),

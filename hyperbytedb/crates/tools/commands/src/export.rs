@@ -39,7 +39,7 @@ const EXPORT_TIMEOUT: Duration = Duration::from_secs(600);
 #[derive(Debug, Clone, Args)]
 #[command(group(ArgGroup::new("files").args(["parquet", "iceberg"]).requires("to")))]
 pub struct ExportCommand {
-    /// Database to export; with `--iceberg`, the default is all but `_internal`
+    /// Database to export; with `--iceberg`, the default is all but `_internal` and `_dashboards`
     #[arg(long, visible_alias = "db", required_unless_present = "iceberg")]
     database: Option<String>,
     /// Export only this retention policy

@@ -147,7 +147,7 @@ pub fn print_finish_command(
         SchemaPart::Cqs => status
             .linked_databases()
             .all(|(_, _, database)| database.queries.is_empty()),
-        SchemaPart::Subscriptions | SchemaPart::Tasks => true,
+        SchemaPart::Subscriptions | SchemaPart::Tasks | SchemaPart::Dashboards => true,
     });
     let mut from = if source.is_directory() {
         args.source.arguments()

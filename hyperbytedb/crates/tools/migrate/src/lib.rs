@@ -139,6 +139,8 @@ enum SchemaPart {
     Subscriptions,
     /// Tasks and secrets of InfluxDB 2.x
     Tasks,
+    /// Dashboards of InfluxDB 2.x
+    Dashboards,
 }
 
 /// The file with the report of a migration.

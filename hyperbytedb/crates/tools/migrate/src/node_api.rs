@@ -1,4 +1,4 @@
-//! The client of a node's `/api/v1/migration/`.
+//! The client of a node's `/api/v1/migration/`, and of its route for migrated dashboards.
 
 use std::time::Duration;
 
@@ -10,10 +10,12 @@ use client::connection::{
 use client::output::CommandError;
 use client::point_body::PointBody;
 use client::retry::{RepeatableRequest, Repetition, WholeResponse};
+use dashboards::{Dashboard, MigrationOutcome};
 use hyper::Method;
+use influxdb_files::v2::Id;
 use migration_protocol::{CloseRequest, MigrationStatus, StatusRequest};
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use storage::migration::{BatchComparison, VerifyScope};
 
 /// The request timeout. It is long because the node may read a whole shard before it responds.
@@ -138,6 +140,29 @@ impl NodeApi {
         self.post(operation, serde_json::to_vec(request)?.into())
     }
 
+    /// Returns `None` if the node is too old to store dashboards.
+    pub fn store_dashboard(
+        &mut self,
+        id: Id,
+        dashboard: &Dashboard,
+    ) -> Result<Option<MigrationOutcome>, CommandError> {
+        #[derive(Deserialize)]
+        struct Response {
+            outcome: MigrationOutcome,
+        }
+
+        let path = format!("/api/v2/dashboards/{id}/migrated");
+        let request = RepeatableRequest::safe(Method::PUT, &path, TIMEOUT)
+            .with_body("application/json", serde_json::to_vec(dashboard)?.into());
+        let response = self.session.fetch(&request)?;
+        if response.status == 404 {
+            return Ok(None);
+        }
+
+        let response: Response = self.parse(response)?;
+        Ok(Some(response.outcome))
+    }
+
     /// Passes the response of an operation to `read`, as [`HttpSession::exchange`] does.
     pub fn stream<T>(
         &mut self,
@@ -156,8 +181,7 @@ impl NodeApi {
         body: Bytes,
     ) -> Result<T, CommandError> {
         let response = self.fetch(operation, body)?;
-        let status = response.status;
-        if status == 404 && operation == "status" {
+        if response.status == 404 && operation == "status" {
             let url = &self.url;
             return Err(format!(
                 "{url} is not a HyperbyteDB node, or is too old for this command: check --to, or upgrade the node"
@@ -165,6 +189,11 @@ impl NodeApi {
             .into());
         }
 
+        self.parse(response)
+    }
+
+    fn parse<T: DeserializeOwned>(&mut self, response: WholeResponse) -> Result<T, CommandError> {
+        let status = response.status;
         match self.session.check_whole(response) {
             Ok(body) => Ok(serde_json::from_slice(&body)?),
             Err(error) if status == TOO_LARGE => Err(TooLarge(error).into()),

@@ -162,6 +162,12 @@ fn summarize_v2(
     let secrets = merge_secrets(source.installation, notes);
     notes.extend(secrets.keys().map(|name| format!("secret {name:?}")));
     notes.extend(description.notes);
+    let dashboards = source.dashboards(selection, notes);
+    notes.extend(
+        dashboards
+            .iter()
+            .map(|(_, dashboard)| format!("dashboard {:?}", dashboard.name)),
+    );
     let counts = [
         (description.users.len(), "user"),
         (description.organization.tokens.len(), "token"),

@@ -54,6 +54,7 @@ impl BackupRestore<'_> {
                 SchemaPart::Users,
                 SchemaPart::Cqs,
                 SchemaPart::Subscriptions,
+                SchemaPart::Dashboards,
             ],
         };
         let file = StateFileArgs {

@@ -21,7 +21,9 @@ use super::selection::MigrationSelection;
 use super::source::{MigrationSource, SourceShard};
 use super::state::{Endpoints, MigrationReport, ReportEntry, StateWriter};
 use super::worker::{JobMode, JobResult, JobTarget, MigrationJob, MigrationWorker};
-use super::{MigrationArgs, StateFileArgs, arguments, other_server, ranges, report, schema};
+use super::{
+    MigrationArgs, SchemaPart, StateFileArgs, arguments, other_server, ranges, report, schema,
+};
 
 const REMOVAL_WARNING: &str = "if you drop a database in InfluxDB first, leave out its --db, or its copy is removed too; \
      without any --db, all databases are migrated\n";
@@ -209,6 +211,7 @@ impl MigrationRun<'_> {
         }
         let mut state = StateWriter::begin(&file.state, self.endpoints())?;
         state.add(ReportEntry::Postponed(queries))?;
+        notes.extend(self.copy_dashboards(api, selections)?);
         notes.extend(skip_dropped_policies(&mut jobs));
         let results = self.process(&jobs)?;
         notes.extend(report::explain_overlaps(&jobs, &results));
@@ -252,6 +255,20 @@ impl MigrationRun<'_> {
             return Err("the node is too old to take an InfluxDB 2.x: upgrade it".into());
         }
         Ok(v2.describe(selection, &status).notes)
+    }
+
+    /// Copies the dashboards if the source is an InfluxDB 2.x, and returns notes on them.
+    fn copy_dashboards(
+        &self,
+        api: &mut NodeApi,
+        selections: &[MigrationSelection],
+    ) -> Result<Vec<String>, CommandError> {
+        match self.source.v2().zip(selections.first()) {
+            Some((v2, selection)) if self.args.includes(SchemaPart::Dashboards) => {
+                v2.copy_dashboards(api, selection)
+            }
+            _ => Ok(Vec::new()),
+        }
     }
 
     fn endpoints(&self) -> Endpoints {

@@ -3,9 +3,10 @@
 //! Each bucket first gets the database and the policy that its name stands for (`places`), and is then copied and compared
 //! like a policy of 1.x. The organizations become one, in which nobody may gain a right (`rights`). Tasks come last
 //! (`tasks`), with what checks and rules need (`alerts`).
-//! Dashboards and Telegraf configurations are handed over as files (`extras`).
+//! Every run copies the dashboards (`dashboards`). They and the Telegraf configurations can also be saved as files (`extras`).
 
 mod alerts;
+mod dashboards;
 mod extras;
 mod places;
 mod rights;
@@ -90,7 +91,8 @@ impl V2Source<'_> {
                 || opened_ns.is_some() && database.source_name.is_some()
                 || ids.any(|id| id == MONITORING_BUCKET_ID || self.places.contains_key(&Id(id.0)));
             let is_earlier = |created_ns| opened_ns.is_none_or(|opened_ns| created_ns < opened_ns);
-            !is_own && *name != "_internal" && database.created_ns.is_some_and(is_earlier)
+            let is_system = ["_internal", ::dashboards::DATABASE].contains(&name.as_str());
+            !is_own && !is_system && database.created_ns.is_some_and(is_earlier)
         });
         foreign.map(|(name, _)| name.as_str()).collect()
     }

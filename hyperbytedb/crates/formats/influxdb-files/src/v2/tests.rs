@@ -52,7 +52,7 @@ pub(crate) fn sample_tables() -> Tables {
         let task = json!({"id": id, "type": kind, "name": "t", "status": "active", "flux": "", "createdAt": "0001-01-01T00:00:00Z"});
         put_record(&mut tables, "tasksv1", task);
     }
-    put(&mut tables, "dashboardsv2", "x", b"{}");
+    put(&mut tables, "labelsv1", "x", b"{}");
     tables
 }
 
@@ -65,7 +65,7 @@ fn system_buckets_and_stale_defaults_are_left_out() {
         (installation.buckets.len(), installation.tasks.len()),
         (2, 2)
     );
-    assert_eq!(installation.unused, [("dashboard", 1)]);
+    assert_eq!(installation.unused, [("label", 1)]);
 }
 
 #[test]

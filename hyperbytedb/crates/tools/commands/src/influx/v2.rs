@@ -1,11 +1,13 @@
 //! The commands of the `influx` of InfluxDB 2.x. They only call routes, and print what scripts for that program expect.
 
 mod accounts;
+mod apply;
 mod backup;
 mod buckets;
 mod call;
 mod command;
 mod configs;
+mod dashboards;
 mod help;
 mod members;
 mod output;
@@ -39,6 +41,8 @@ const COMMANDS: &[&[Command]] = &[
     task_runs::COMMANDS,
     secrets::COMMANDS,
     streams::COMMANDS,
+    apply::COMMANDS,
+    dashboards::COMMANDS,
     backup::COMMANDS,
     restore::COMMANDS,
 ];
@@ -60,15 +64,12 @@ const REFUSED_COMMANDS: &[RefusedCommand] = &[
         advice: "a user cannot be renamed; create another one",
     },
     RefusedCommand {
-        words: &[&[
-            "apply",
-            "dashboards",
-            "export",
-            "stacks",
-            "telegrafs",
-            "template",
-        ]],
-        advice: "use Grafana, and files for Telegraf; see docs/from-influxdb-2.md",
+        words: &[&["stacks", "template"]],
+        advice: "`hyperbytedb influx apply` installs a template without a stack; see docs/dashboards.md",
+    },
+    RefusedCommand {
+        words: &[&["telegrafs"]],
+        advice: "give Telegraf its configuration as a file; see docs/from-influxdb-2.md",
     },
     RefusedCommand {
         words: &[&["server-config"]],

@@ -21,17 +21,17 @@ use crate::selection::MigrationSelection;
 const MAX_NAME_CHARS: usize = 60;
 
 /// A text member; empty if it is missing.
-fn text(value: &Value) -> &str {
+pub(super) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
 /// A list. Go writes `null` for an empty one.
-fn list(value: &Value) -> &[Value] {
+pub(super) fn list(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
 }
 
 /// The rows that are JSON, with their keys. The others get a note.
-fn parse_rows<'a>(
+pub(super) fn parse_rows<'a>(
     rows: &'a JsonRows,
     kind: &str,
     notes: &mut Vec<String>,

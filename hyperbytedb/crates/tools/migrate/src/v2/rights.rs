@@ -1,7 +1,8 @@
 //! Translates the users and tokens of InfluxDB 2.x so that nobody gains a right.
 //!
 //! The node has one organization. A permission for a whole organization therefore stays one only if everything on the
-//! node comes from that organization. Otherwise it becomes a permission for each of its present buckets and tasks.
+//! node comes from that organization. Otherwise it becomes a permission for each of its present buckets, tasks and
+//! dashboards.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +12,7 @@ use storage::{Action, Permission, PermissionScope, ResourceId, ResourceType, Tok
 use task_script::TaskFeatures;
 
 use super::alerts::uses_monitoring;
+use super::dashboards::dashboard_ids;
 
 /// The kind of resource that stands for the whole server.
 const INSTANCE: &str = "instance";
@@ -23,6 +25,8 @@ pub(super) struct Accounts<'a> {
     /// The names on the node of the active users.
     names: BTreeMap<Id, String>,
     admins: BTreeSet<Id>,
+    /// The organization and the id of each dashboard.
+    dashboards: Vec<(Id, Id)>,
 }
 
 impl<'a> Accounts<'a> {
@@ -43,6 +47,7 @@ impl<'a> Accounts<'a> {
             sole_organization,
             names: BTreeMap::new(),
             admins: BTreeSet::new(),
+            dashboards: dashboard_ids(installation),
         };
         let active = || installation.users.iter().filter(|user| user.is_active);
         accounts.names = active().map(|user| (user.id, user.name.clone())).collect();
@@ -176,8 +181,8 @@ impl<'a> Accounts<'a> {
         }
         if self.sole_organization.is_none() {
             notes.push(
-                "rights on a whole organization now cover only its present buckets and tasks, because the node also \
-                 holds what belongs to others"
+                "rights on a whole organization now cover only its present buckets, tasks and dashboards, because the \
+                 node also holds what belongs to others"
                     .to_string(),
             );
         }
@@ -275,10 +280,25 @@ impl<'a> Accounts<'a> {
         match (role.kind.as_str(), role.is_owner()) {
             ("orgs", is_owner) => Permission::for_role(is_owner)
                 .flat_map(|it| self.in_organization(it.action, it.resource, role.resource))
+                .chain(self.dashboard_rights(role))
                 .collect(),
             ("buckets", false) => vec![one(Action::Read, ResourceType::Buckets, role.resource)],
             _ => Vec::new(),
         }
+    }
+
+    /// A role that stays one covers the dashboards by itself.
+    fn dashboard_rights(&self, role: &v2::Role) -> Vec<Permission> {
+        if self.sole_organization == Some(role.resource) {
+            return Vec::new();
+        }
+
+        BOTH.into_iter()
+            .filter(|action| role.is_owner() || *action == Action::Read)
+            .flat_map(|action| {
+                self.in_organization(action, ResourceType::Dashboards, role.resource)
+            })
+            .collect()
     }
 
     fn translate_all(&self, authorization: &Authorization) -> Vec<Permission> {
@@ -332,6 +352,7 @@ impl<'a> Accounts<'a> {
         let ids: Vec<(Id, Id)> = match resource {
             ResourceType::Buckets => buckets.iter().map(|it| (it.organization, it.id)).collect(),
             ResourceType::Tasks => tasks.iter().map(|it| (it.organization, it.id)).collect(),
+            ResourceType::Dashboards => self.dashboards.clone(),
             _ => Vec::new(),
         };
         let in_organization = ids.into_iter().filter(|(owner, _)| *owner == organization);

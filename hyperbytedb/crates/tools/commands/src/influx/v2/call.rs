@@ -24,6 +24,7 @@ use serde_json::Value;
 use url::form_urlencoded::Serializer;
 
 use super::Result;
+use super::apply::APPLY_WORD;
 use super::buckets::BUCKET_WORD;
 use super::command::Command;
 use crate::go_flags::{FlagError, GoFlags, environment_variable};
@@ -472,7 +473,7 @@ impl<'a> Call<'a> {
         let mut connection = self.connection()?;
         // The token may be `USER:PASSWORD`. `delete` must then keep the list of 1.x, which includes the buckets that the
         // user may only write: without a match, it would reach all policies.
-        if self.command.words.first() == Some(&BUCKET_WORD) {
+        if [BUCKET_WORD, APPLY_WORD].contains(&self.command.words[0]) {
             connection = connection.with_header(V2_BUCKETS_HEADER, "1");
         }
         if matches!(self.target()?.1, Login::Password(..) | Login::Stored) {

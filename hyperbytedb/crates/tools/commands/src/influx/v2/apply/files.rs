@@ -1,0 +1,125 @@
+//! Finds and reads the templates that the flags of `apply` name.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use dashboards::Template;
+
+use super::DOWNLOAD_ADVICE;
+use crate::go_flags::FlagError;
+use crate::influx::v2::Result;
+use crate::influx::v2::call::Call;
+
+/// The files that count in a directory. Jsonnet cannot be read, but must not be left out silently.
+const EXTENSIONS: [&str; 4] = ["yml", "yaml", "json", "jsonnet"];
+
+/// The templates of a command line.
+pub(super) struct TemplateFiles {
+    /// For each template, how messages name its file.
+    pub names: Vec<String>,
+    pub templates: Vec<Template>,
+    /// The values of `--env-ref`.
+    pub given_references: BTreeMap<String, String>,
+}
+
+impl TemplateFiles {
+    fn add(&mut self, name: String, text: io::Result<String>) -> Result {
+        let text = text.map_err(|error| format!("{name}: {error}"))?;
+        let template = Template::parse(&text, &self.given_references)
+            .map_err(|cause| format!("cannot apply {name}: {cause}"))?;
+
+        self.names.push(name);
+        self.templates.push(template);
+        Ok(())
+    }
+}
+
+pub(super) fn read_templates(call: &Call<'_>) -> Result<TemplateFiles> {
+    let mut files = TemplateFiles {
+        names: Vec::new(),
+        templates: Vec::new(),
+        given_references: parse_references(call.flags.all("env-ref"))?,
+    };
+
+    let arguments = call.flags.all("file");
+    if arguments.is_empty() {
+        if io::stdin().is_terminal() {
+            return Err("name a template with --file".into());
+        }
+        files.add(
+            "standard input".to_string(),
+            io::read_to_string(io::stdin()),
+        )?;
+    }
+
+    for argument in arguments {
+        for path in find_files(argument, call.is_on("recurse"))? {
+            files.add(path.display().to_string(), fs::read_to_string(&path))?;
+        }
+    }
+    Ok(files)
+}
+
+fn parse_references(arguments: &[String]) -> Result<BTreeMap<String, String>> {
+    let parse = |argument: &String| {
+        let (key, value) = argument
+            .split_once('=')
+            .filter(|(_, value)| !value.is_empty())
+            .ok_or(FlagError::InvalidValue("env-ref", "KEY=VALUE"))?;
+        Ok((key.to_string(), value.to_string()))
+    };
+    arguments.iter().map(parse).collect()
+}
+
+/// The files that one `--file` stands for.
+fn find_files(argument: &str, recurses: bool) -> Result<Vec<PathBuf>> {
+    if argument.starts_with("http://") || argument.starts_with("https://") {
+        return Err(format!("this program fetches no URLs: {DOWNLOAD_ADVICE}").into());
+    }
+    let path = Path::new(argument);
+    if !path.is_dir() {
+        return Ok(vec![path.to_path_buf()]);
+    }
+
+    let mut files = Vec::new();
+    add_directory(&mut files, path, recurses).map_err(|error| format!("{argument}: {error}"))?;
+    if files.is_empty() {
+        let advice = if recurses {
+            ""
+        } else {
+            "; --recurse also reads the directories in it"
+        };
+        return Err(
+            format!("{argument} has no file that ends in .yml, .yaml or .json{advice}").into(),
+        );
+    }
+
+    files.sort();
+    Ok(files)
+}
+
+fn add_directory(files: &mut Vec<PathBuf>, directory: &Path, recurses: bool) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let path = entry.path();
+        // A repository has `.github`, and a volume of Kubernetes has a second copy of each file in `..data`.
+        if entry.file_name().as_encoded_bytes().starts_with(b".") {
+            continue;
+        }
+
+        let extension = path.extension().unwrap_or_default();
+        // A link to a directory is not followed, since it may form a circle.
+        if recurses && entry.file_type()?.is_dir() {
+            add_directory(files, &path, recurses)?;
+        } else if !path.is_dir()
+            && EXTENSIONS
+                .iter()
+                .any(|known| extension.eq_ignore_ascii_case(known))
+        {
+            files.push(path);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,311 @@
+//! `influx apply`, `export` and `dashboards`.
+
+use std::fs;
+
+use process_tests::{Node, Sandbox, advice, tools};
+use serde_json::{Value, json};
+
+use super::{run, script, secured, start};
+use crate::influx::assert_failure;
+
+const NAMES: &str = "influx dashboards --hide-headers | tr -s '\t' | cut -f 3";
+
+const MILL: &str = r#"
+apiVersion: influxdata.com/v2alpha1
+kind: Label
+metadata: {name: blue}
+---
+apiVersion: influxdata.com/v2alpha1
+kind: Bucket
+metadata: {name: existing}
+spec: {name: flour, retentionRules: [{type: expire, everySeconds: 3600}]}
+---
+apiVersion: influxdata.com/v2alpha1
+kind: Bucket
+metadata: {name: new}
+spec:
+    name: {envRef: {key: store}}
+    retentionRules: [{type: expire, everySeconds: 2.592e+06}]
+---
+apiVersion: influxdata.com/v2alpha1
+kind: Task
+metadata: {name: sift}
+spec:
+    every: 8760h0m0s
+    offset: 5m0s
+    status: inactive
+    query: |-
+        import "math"
+        from(bucket: "flour") |> range(start: -1h) |> to(bucket: "bran")
+---
+apiVersion: influxdata.com/v2alpha1
+kind: Telegraf
+metadata: {name: agent}
+spec: {config: "[[inputs.cpu]]"}
+---
+apiVersion: influxdata.com/v2alpha1
+kind: Dashboard
+metadata: {name: mill}
+spec:
+    name: Mill
+    charts: [{kind: Xy, width: 6, height: 3, queries: [{query: 'from(bucket: "flour")'}]}]
+"#;
+
+fn resource(kind: &str, name: &str, mut spec: Value) -> Value {
+    spec["name"] = json!(name);
+    json!({"apiVersion": "influxdata.com/v2alpha1", "kind": kind, "metadata": {"name": "key"}, "spec": spec})
+}
+
+fn dashboard(name: &str, query: Value) -> Value {
+    resource(
+        "Dashboard",
+        name,
+        json!({"charts": [{"kind": "Heatmap", "name": "heat", "binSize": 7, "queries": [query]}]}),
+    )
+}
+
+fn write_file(sandbox: &Sandbox, name: &str, content: &impl ToString) {
+    let path = sandbox.path().join(name);
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, content.to_string()).unwrap();
+}
+
+/// Runs a script that must succeed, and returns both of its outputs.
+fn run_loudly(sandbox: &Sandbox, node: &Node, text: &str) -> String {
+    tools::run(&mut script(sandbox, node, text))
+}
+
+#[test]
+fn apply_adds_what_is_missing_once_and_changes_nothing_that_exists() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    write_file(&sandbox, "mill.yml", &MILL);
+    let apply = "influx apply -f mill.yml --force yes --env-ref store=bran";
+    let state = format!(
+        "{NAMES}
+        influx bucket list --hide-headers | tr -s '\t' | cut -f 2,3 | sort
+        influx task list --hide-headers | tr -s '\t' | cut -f 2,5,6"
+    );
+    let expected = "Mill\nbran\t720h0m0s\nflour\t48h0m0s\nsift\tinactive\t8760h0m0s";
+
+    let output = run_loudly(&sandbox, &node, apply);
+    for part in [
+        "Telegraf \"agent\" is left out",
+        "keeps its points for 30 days",
+        "keeps its retention",
+    ] {
+        assert!(output.contains(part), "{output}");
+    }
+    assert_eq!(run(&sandbox, &node, &state), expected);
+
+    let output = run_loudly(&sandbox, &node, apply);
+    assert!(!output.contains("created"), "{output}");
+    assert_eq!(run(&sandbox, &node, &state), expected);
+
+    write_file(
+        &sandbox,
+        "mill.yml",
+        &MILL.replace("width: 6", "width: 7").replace("-1h", "-2h"),
+    );
+    let output = run_loudly(&sandbox, &node, apply);
+    assert_eq!(output.matches("was created beside").count(), 2, "{output}");
+    run(
+        &sandbox,
+        &node,
+        advice::find(&output, "hyperbytedb influx task delete"),
+    );
+    assert_eq!(run(&sandbox, &node, &state), format!("Mill\n{expected}"));
+}
+
+#[test]
+fn apply_with_a_password_finds_a_database_of_1x_under_its_plain_name() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    let buckets = json!([
+        resource("Bucket", "farm", json!({})),
+        resource("Bucket", "new", json!({}))
+    ]);
+    write_file(&sandbox, "buckets.json", &buckets);
+
+    let text = "
+        curl -sf -u ida:long-enough $URL/query -d 'q=CREATE DATABASE farm WITH DURATION 7d NAME week' >/dev/null
+        influx apply -q -t ida:long-enough <buckets.json
+        influx bucket list --hide-headers | cut -f 2 | sort";
+    assert_eq!(run(&sandbox, &node, text), "farm/week\nflour\nnew");
+}
+
+#[test]
+fn template_with_alerts_changes_nothing_until_the_advised_filters_are_added() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    let template = json!([
+        dashboard("Plant", json!({"query": "a"})),
+        resource("CheckThreshold", "warm", json!({})),
+        resource("NotificationEndpointHTTP", "hook", json!({})),
+    ]);
+    write_file(&sandbox, "plant.json", &template);
+
+    let apply = "influx apply -f plant.json --force yes";
+    let refusal = assert_failure(
+        &mut script(&sandbox, &node, apply),
+        1,
+        "CheckThreshold \"warm\"",
+    );
+    assert_eq!(run(&sandbox, &node, NAMES), "");
+
+    let filtered = format!("{apply} {}", advice::find(&refusal, "--filter"));
+    let output = run_loudly(&sandbox, &node, &filtered);
+    assert!(
+        output.contains("CheckThreshold \"warm\" is left out"),
+        "{output}"
+    );
+    assert_eq!(run(&sandbox, &node, NAMES), "Plant");
+}
+
+#[test]
+fn fault_in_any_file_or_flag_is_named_before_the_first_change() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    write_file(
+        &sandbox,
+        "sound.json",
+        &dashboard("Plant", json!({"query": "a"})),
+    );
+    write_file(&sandbox, "grafana.json", &json!({"panels": []}));
+    write_file(
+        &sandbox,
+        "bucket.json",
+        &resource(
+            "Bucket",
+            "b",
+            json!({"retentionRules": [{"everySeconds": "7d"}]}),
+        ),
+    );
+    write_file(
+        &sandbox,
+        "task.json",
+        &resource("Task", "t", json!({"params": [{"key": "bucket"}]})),
+    );
+    write_file(&sandbox, "nested/deeper/notes.txt", &"");
+
+    for (flags, message) in [
+        (
+            "-f grafana.json",
+            "grafana.json: it is a dashboard of Grafana",
+        ),
+        ("-f bucket.json", "everySeconds"),
+        ("-f task.json", "option params"),
+        ("-f missing.yml", "missing.yml"),
+        ("-f nested", "--recurse"),
+        ("-f https://example.org/a.yml", "download the file"),
+        ("--env-ref mistyped=a", "\"mistyped\""),
+        ("--filter Task", "kind=KIND"),
+    ] {
+        let apply = format!("influx apply -f sound.json --force yes {flags}");
+        assert_failure(&mut script(&sandbox, &node, &apply), 1, message);
+    }
+    assert_eq!(run(&sandbox, &node, NAMES), "");
+}
+
+#[test]
+fn task_that_the_node_refuses_fails_the_command_but_costs_nothing_else() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    let task =
+        |name, query: &str| resource("Task", name, json!({"cron": "0 0 1 1 *", "query": query}));
+    let template = json!([
+        task("broken", "nowhere()"),
+        task("sound", "from(bucket: \"flour\") |> range(start: -1h)"),
+        dashboard("Plant", json!({"query": "a"})),
+    ]);
+    write_file(&sandbox, "plant.json", &template);
+
+    let mut apply = script(&sandbox, &node, "influx apply -f plant.json --force yes");
+    assert_failure(&mut apply, 1, "Task \"broken\" was not created");
+
+    let names = format!("{NAMES}; influx task list --hide-headers | cut -f 2");
+    assert_eq!(run(&sandbox, &node, &names), "Plant\nsound");
+}
+
+#[test]
+fn export_in_yaml_and_json_gives_back_dashboards_whose_variables_share_a_name() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    let site = |value: &str| {
+        resource(
+            "Variable",
+            "site",
+            json!({"type": "constant", "values": [value]}),
+        )
+    };
+    let sql = json!({"query": "SELECT 'ü\\'\n  -- v.site", "language": "sql", "database": "flour"});
+    write_file(
+        &sandbox,
+        "all/a.json",
+        &json!([dashboard("Own", sql), site("north")]),
+    );
+    write_file(
+        &sandbox,
+        "all/b/c.json",
+        &json!([
+            dashboard("Other, too", json!({"query": "v.site"})),
+            site("south")
+        ]),
+    );
+    run(&sandbox, &node, "influx apply -f all --recurse --force yes");
+
+    let export = "
+        ids=$(influx dashboards --hide-headers | cut -f 1 | paste -s -d ,)
+        influx export --dashboards $ids >both.yml
+        influx export --dashboard-names 'Other, too' -f one.json";
+    let warnings = run_loudly(&sandbox, &node, export);
+    assert_eq!(
+        warnings
+            .matches("InfluxDB cannot run the cell \"heat\"")
+            .count(),
+        1,
+        "{warnings}"
+    );
+    let one: Value =
+        serde_json::from_slice(&fs::read(sandbox.path().join("one.json")).unwrap()).unwrap();
+    assert_eq!(one[0]["spec"], site("south")["spec"]);
+
+    let output = run(
+        &sandbox,
+        &node,
+        "influx apply -f both.yml -f one.json --force yes",
+    );
+    assert_eq!(output.matches("exists already").count(), 3, "{output}");
+    let list: Value =
+        serde_json::from_str(&run(&sandbox, &node, "influx dashboards --json")).unwrap();
+    let [other, own] = list["dashboards"].as_array().unwrap().as_slice() else {
+        panic!("{list}");
+    };
+    assert_eq!([&other["name"], &own["name"]], ["Other, too", "Own"]);
+    assert_eq!(own["cells"].as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn backup_brings_the_dashboards_to_a_restored_node() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    write_file(
+        &sandbox,
+        "plant.json",
+        &dashboard("Plant", json!({"query": "a"})),
+    );
+    run(
+        &sandbox,
+        &node,
+        "influx apply -f plant.json --force yes; influx backup backups",
+    );
+
+    let other = Sandbox::new();
+    let backups = sandbox.path().join("backups");
+    let (is_restored, output) =
+        other.run_with_config(&["restore", "--from", backups.to_str().unwrap()]);
+    assert!(is_restored, "{output}");
+
+    let list = other.start().client().get("/api/v2/dashboards").json();
+    assert_eq!(list["dashboards"][0]["name"], "Plant");
+}
