@@ -89,7 +89,7 @@ const INFLUX_COMMANDS: &str = "
 
 /// As [`SUBCOMMANDS`], for the `influx` of 2.x. They leave the node ready for another round.
 #[rustfmt::skip]
-const INFLUX_SUBCOMMANDS: [(&str, &str); 53] = [
+const INFLUX_SUBCOMMANDS: [(&str, &str); 56] = [
     ("ping", ""),
     ("org list", ""),
     ("bucket create", "--name b >bucket"),
@@ -131,6 +131,9 @@ const INFLUX_SUBCOMMANDS: [(&str, &str); 53] = [
     ("task retry-failed", ""),
     ("task update", "--id $(id_in task) --status inactive"),
     ("task delete", "--id $(id_in task)"),
+    ("apply", "<<<'{apiVersion: influxdata.com/v2alpha1, kind: Dashboard, metadata: {name: plant}}'"),
+    ("dashboards", "| grep plant"),
+    ("export", "--dashboard-names plant"),
     ("secret update", "--key k --value v"),
     ("secret list", ""),
     ("secret delete", "--key k"),

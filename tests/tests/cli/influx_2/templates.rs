@@ -5,8 +5,8 @@ use std::fs;
 use process_tests::{Node, Sandbox, advice, tools};
 use serde_json::{Value, json};
 
-use super::{run, script, secured, start};
-use crate::influx::assert_failure;
+use super::{run, script, secured, start, start_open, values};
+use crate::influx::{assert_failure, link};
 
 const NAMES: &str = "influx dashboards --hide-headers | tr -s '\t' | cut -f 3";
 
@@ -308,4 +308,47 @@ fn backup_brings_the_dashboards_to_a_restored_node() {
 
     let list = other.start().client().get("/api/v2/dashboards").json();
     assert_eq!(list["dashboards"][0]["name"], "Plant");
+}
+
+#[test]
+fn restore_to_a_running_node_is_not_stopped_by_dashboards_and_says_how_to_add_them() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    write_file(
+        &sandbox,
+        "plant.json",
+        &dashboard("Plant", json!({"query": "a"})),
+    );
+    run(
+        &sandbox,
+        &node,
+        "influx apply -f plant.json --force yes; influx write -b flour 'm v=1'; influx backup backups",
+    );
+    let backups = sandbox.path().join("backups");
+
+    for (restore, expected) in [
+        ("influx restore --host $URL", "Plant"),
+        (
+            "influx apply --host $URL -f own.json; hyperbytedb influxd restore -portable -host ${URL#http://}",
+            "Own\nPlant",
+        ),
+    ] {
+        let other = Sandbox::new();
+        let target = start_open(&other);
+        link(&other, "hyperbytedb");
+        write_file(&other, "own.json", &dashboard("Own", json!({"query": "b"})));
+
+        let output = run_loudly(&other, &target, &format!("{restore} {}", backups.display()));
+        assert_eq!(values(&target, "flour"), [1]);
+
+        advice::follow_against(&output, "hyperbytedb restore --merge", target.url());
+        assert_eq!(
+            run(
+                &other,
+                &target,
+                &format!("export INFLUX_HOST=$URL; {NAMES}")
+            ),
+            expected
+        );
+    }
 }

@@ -19,7 +19,7 @@ use config::{Config, ConfigError};
 use daemon::private_files::set_private_umask;
 
 pub(crate) use self::influxdb_backup::copy_once;
-pub(crate) use self::restore::{RestoreRequest, find_own_backups};
+pub(crate) use self::restore::{RestoreRequest, find_own_backups, warn_of_dashboards};
 use self::target::ConfigFiles;
 pub(crate) use self::target::NodeTarget;
 use crate::backup::{BackupCommand, BackupLayout, create_backup};

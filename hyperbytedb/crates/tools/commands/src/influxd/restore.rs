@@ -2,19 +2,19 @@
 //!
 //! A nightly job that outlives the switch from InfluxDB leaves backups of both formats in one directory, possibly from
 //! several nodes and of single databases. As in InfluxDB, the newest backup of each database is restored, a database
-//! that the node already has is an error, and users are not restored.
+//! that the node already has is an error, and users are not restored. Only the database of the dashboards is left out instead.
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
-use client::output::{CommandError, PartialFailure, print, warn};
+use client::output::{CommandError, PartialFailure, print, shell_quote, warn};
 
 use super::influxdb_backup;
 use super::target::NodeTarget;
 use crate::backup::{StoredBackup, list_backup_names};
-use crate::restore::{OnDamage, check_name_available, write_database};
+use crate::restore::{OnDamage, check_name_available, has_database, write_database};
 use crate::store::FileStore;
 
 /// The database of a server's own statistics, which is restored only if `-db` names it.
@@ -79,9 +79,21 @@ pub(crate) fn find_own_backups(
 }
 
 pub(super) fn run(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandError> {
-    let Some(backups) = find_own_backups(request)? else {
+    let Some(mut backups) = find_own_backups(request)? else {
         return influxdb_backup::restore(request);
     };
+    // A node with a dashboard of its own must still get the other databases.
+    if request.database.is_none()
+        && backups.contains_key(dashboards::DATABASE)
+        && has_database(
+            &mut request.node.connection()?.session()?,
+            dashboards::DATABASE,
+        )?
+    {
+        backups.remove(dashboards::DATABASE);
+        warn_of_dashboards(request.directory);
+    }
+
     request.check_databases(&backups.keys().map(String::as_str).collect::<Vec<_>>())?;
     let store = FileStore::Directory(request.directory.into());
     let connection = request.node.connection()?;
@@ -105,6 +117,15 @@ pub(super) fn run(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandError
         }
     }
     partial_failure.map_or(Ok(ExitCode::SUCCESS), |error| Err(error.into()))
+}
+
+/// Says how to get the dashboards of a backup, which a command has left out.
+pub(crate) fn warn_of_dashboards(directory: &Path) {
+    warn(&format!(
+        "not restored: the dashboards. To add those that the node lacks, run `hyperbytedb restore --merge --from {} --db {} --apply`",
+        shell_quote(&directory.to_string_lossy()),
+        dashboards::DATABASE
+    ));
 }
 
 /// Maps each database to restore to the name of its newest backup.

@@ -251,8 +251,7 @@ pub(crate) fn check_name_available(
     name: &str,
     rename_option: &str,
 ) -> Result<(), CommandError> {
-    let databases = query_rows(session, "SHOW DATABASES")?;
-    if databases.iter().any(|row| row.text("name") == name) {
+    if has_database(session, name)? {
         return Err(format!(
             "the node already has a database {name}; use {rename_option} to restore it under another name"
         )
@@ -269,6 +268,11 @@ pub(crate) fn check_name_available(
         ).into());
     }
     Ok(())
+}
+
+pub(crate) fn has_database(session: &mut HttpSession, name: &str) -> Result<bool, CommandError> {
+    let databases = query_rows(session, "SHOW DATABASES")?;
+    Ok(databases.iter().any(|row| row.text("name") == name))
 }
 
 /// The privileges of users on a database, as statements for its new name.

@@ -1,4 +1,4 @@
-//! `restore`. It creates buckets with new ids, and no users, tokens, mappings or tasks.
+//! `restore`. It creates buckets with new ids, and no users, tokens, mappings, tasks or dashboards.
 //!
 //! A failed restore can be repeated: the backup is verified before anything is created, and the buckets that the run
 //! has created are deleted if it fails later.
@@ -19,7 +19,7 @@ use super::backup::directory;
 use super::buckets::{MAPPINGS, place};
 use super::call::{Call, with_query};
 use super::command::{Command, Flag};
-use crate::influxd::{RestoreRequest, find_own_backups};
+use crate::influxd::{RestoreRequest, find_own_backups, warn_of_dashboards};
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Command] = &[Command {
@@ -49,10 +49,16 @@ fn restore(call: &Call<'_>) -> Result {
         new_name: None,
         missing_shards_are_empty: false,
     };
-    match find_own_backups(&request)? {
-        Some(backups) => own::restore(call, request.directory, &backups),
-        None => influxdb::restore(call, &request),
+    let Some(mut backups) = find_own_backups(&request)? else {
+        return influxdb::restore(call, &request);
+    };
+
+    // Their database is no bucket, and the node would refuse its name for one.
+    let has_dashboards = backups.remove(dashboards::DATABASE).is_some();
+    if has_dashboards && !selects_one_bucket(call) {
+        warn_of_dashboards(request.directory);
     }
+    own::restore(call, request.directory, &backups)
 }
 
 fn selects_one_bucket(call: &Call<'_>) -> bool {

@@ -250,6 +250,9 @@ fn list_left_out(
     for task in &installation.tasks {
         left_out.add("task", &task.name);
     }
+    for id in installation.extras.dashboards.keys() {
+        left_out.add("dashboard", id);
+    }
     left_out.token_count = installation.tokens.len();
     left_out
 }
