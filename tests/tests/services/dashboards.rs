@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use process_tests::clock::FakeClock;
-use process_tests::{Client, Cluster, Reply, Sandbox, wait};
+use process_tests::{Client, Cluster, Reply, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -297,6 +297,27 @@ fn import_of_a_file_with_any_fault_stores_nothing() {
         assert!(text(&refusal["message"]).contains(reason), "{refusal}");
     }
     assert_eq!(api.list(""), Vec::<Value>::new());
+}
+
+#[test]
+fn iceberg_export_of_all_databases_leaves_out_the_dashboards() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1");
+    Api(node.client(), "").create("private");
+
+    tools::run(&mut sandbox.command(&[
+        "export",
+        "--iceberg",
+        "--to",
+        "tables",
+        "--url",
+        node.url(),
+    ]));
+
+    let is_exported = |database: &str| sandbox.path().join("tables").join(database).exists();
+    assert_eq!(["d", "_dashboards"].map(is_exported), [true, false]);
 }
 
 #[test]

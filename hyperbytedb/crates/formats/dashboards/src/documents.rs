@@ -5,8 +5,7 @@ use serde_json::Value;
 use crate::template::TemplateError;
 use crate::yaml;
 
-/// The values that a file may have. A tree takes far more memory than its text, which a limit on bytes would not bound. The
-/// largest public template has fewer than 10,000.
+/// The values that a file may have. A tree takes far more memory than its text, which a limit on bytes would not bound.
 pub(crate) const MAX_VALUES: usize = 500_000;
 
 /// The documents of a file.
@@ -34,7 +33,7 @@ fn count_json_values(text: &str) -> usize {
     while let Some(byte) = bytes.next() {
         match byte {
             b'"' => is_in_text = !is_in_text,
-            b'\\' => drop(bytes.next()),
+            b'\\' => _ = bytes.next(),
             b'[' | b'{' | b',' if !is_in_text => count += 1,
             _ => {}
         }

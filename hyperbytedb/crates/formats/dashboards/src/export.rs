@@ -1,6 +1,9 @@
 //! Writes dashboards as a template.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
+use twox_hash::XxHash3_64;
 
 use crate::Dashboard;
 
@@ -12,51 +15,51 @@ const API_VERSION: &str = "influxdata.com/v2alpha1";
 /// different variables of one name, and a variable survives although no cell uses it.
 #[must_use]
 pub fn to_template(dashboards: &[Dashboard]) -> Vec<Value> {
-    let mut variables: Vec<&Value> = Vec::new();
-    let mut resources = Vec::new();
-    for (index, dashboard) in dashboards.iter().enumerate() {
-        let mut associations = Vec::new();
-        for variable in &dashboard.variables {
-            let known = variables.iter().position(|other| *other == variable);
-            let position = known.unwrap_or_else(|| {
-                variables.push(variable);
-                variables.len() - 1
-            });
-            associations.push(json!({"kind": "Variable", "name": key("Variable", position)}));
-        }
+    let mut written = BTreeSet::new();
+    let variables = dashboards
+        .iter()
+        .flat_map(|dashboard| &dashboard.variables)
+        .filter(|variable| written.insert(key("Variable", variable)))
+        .map(|variable| resource("Variable", variable));
+    let dashboards = dashboards
+        .iter()
+        .map(|dashboard| resource("Dashboard", &dashboard_spec(dashboard)));
 
-        let mut spec = json!({"name": dashboard.name});
-        if !dashboard.description.is_empty() {
-            spec["description"] = json!(dashboard.description);
-        }
-        if !associations.is_empty() {
-            spec["associations"] = json!(associations);
-        }
-        spec["charts"] = json!(dashboard.charts);
-        for (member, value) in &dashboard.other {
-            spec[member] = value.clone();
-        }
-        resources.push(resource("Dashboard", index, &spec));
+    variables.chain(dashboards).collect()
+}
+
+fn dashboard_spec(dashboard: &Dashboard) -> Value {
+    let mut spec = json!({"name": dashboard.name});
+    if !dashboard.description.is_empty() {
+        spec["description"] = json!(dashboard.description);
+    }
+    if !dashboard.variables.is_empty() {
+        spec["associations"] = dashboard
+            .variables
+            .iter()
+            .map(|variable| json!({"kind": "Variable", "name": key("Variable", variable)}))
+            .collect();
     }
 
-    variables
-        .into_iter()
-        .enumerate()
-        .map(|(index, spec)| resource("Variable", index, spec))
-        .chain(resources)
-        .collect()
+    spec["charts"] = json!(dashboard.charts);
+    for (member, value) in &dashboard.other {
+        spec[member] = value.clone();
+    }
+    spec
 }
 
-/// InfluxDB wants a `metadata.name` that could be the label of a host name.
-fn key(kind: &str, index: usize) -> String {
-    format!("{}-{}", kind.to_ascii_lowercase(), index + 1)
+/// A `metadata.name`, which InfluxDB wants to look like the label of a host name. It follows from the content, so that
+/// exports can be joined into one file.
+fn key(kind: &str, spec: &Value) -> String {
+    let hash = XxHash3_64::oneshot(spec.to_string().as_bytes());
+    format!("{}-{hash:016x}", kind.to_ascii_lowercase())
 }
 
-fn resource(kind: &str, index: usize, spec: &Value) -> Value {
+fn resource(kind: &str, spec: &Value) -> Value {
     json!({
         "apiVersion": API_VERSION,
         "kind": kind,
-        "metadata": {"name": key(kind, index)},
+        "metadata": {"name": key(kind, spec)},
         "spec": spec,
     })
 }

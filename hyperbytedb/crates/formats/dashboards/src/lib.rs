@@ -1,7 +1,7 @@
 //! Dashboards, and the formats in which InfluxDB 2.x describes them. The crate does no I/O.
 //!
 //! A [`Dashboard`] follows the format of InfluxDB's templates, and has its own copy of its variables. `documents` parses a
-//! file, `template` reads its resources, and `export` writes a template. InfluxDB itself stores a cell as a **view**, whose
+//! file, `template` reads its resources, and `export` and `yaml_writer` write one. InfluxDB itself stores a cell as a **view**, whose
 //! options have other names; `views` converts those, for a migration and for the files of its web interface (`web_export`).
 
 mod dashboard;

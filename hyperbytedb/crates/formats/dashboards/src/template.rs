@@ -166,7 +166,9 @@ impl Template {
         };
 
         for path in ["/metadata/name", "/spec/name", "/spec/endpointName"] {
-            object.pointer_mut(path).map(&mut resolve);
+            if let Some(name) = object.pointer_mut(path) {
+                resolve(name);
+            }
         }
         if let Some(Value::Array(associations)) = object.pointer_mut("/spec/associations") {
             associations

@@ -128,3 +128,31 @@ fn later_run_updates_a_dashboard_unless_it_was_edited_or_deleted_on_the_node() {
     output.assert(0, "was deleted on the node");
     assert_eq!(names(&target, "operator"), ["new", "own"]);
 }
+
+#[test]
+fn dashboard_of_the_node_stays_and_does_not_narrow_the_rights_of_the_only_organization() {
+    let mut files = V2Files::new();
+    files.remove("bucketsv1", 0xb4);
+    files.remove("authorizationsv1", 0xd3);
+    files.put_dashboard(0x11, HOME, "migrated");
+    let target = start_target();
+    assert_eq!(
+        api(
+            &target,
+            "POST",
+            "dashboards",
+            "mover:x",
+            r#"{"name": "earlier"}"#
+        )
+        .0,
+        201
+    );
+
+    migrate(&target, "finish", path_str(files.path()), &[]).assert(0, "migration finished");
+
+    assert_eq!(names(&target, "bert:secret"), ["migrated", "earlier"]);
+    assert_eq!(
+        api(&target, "POST", "buckets", "home", r#"{"name": "new"}"#).0,
+        201
+    );
+}

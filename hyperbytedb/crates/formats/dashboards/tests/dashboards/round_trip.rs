@@ -111,6 +111,13 @@ proptest! {
     }
 
     #[test]
+    fn exports_that_are_joined_into_one_file_keep_their_own_variables(dashboards in vec(dashboard(), 2)) {
+        let joined: String = dashboards.chunks(1).map(|one| to_yaml(&to_template(one))).collect();
+
+        prop_assert_eq!(read_dashboards(&joined), Ok(dashboards));
+    }
+
+    #[test]
     fn view_of_any_shape_becomes_a_cell_that_can_be_stored(properties in misshapen(), variable in misshapen()) {
         let chart = views::to_chart(&json!({"x": 1, "w": 2}), &json!({"properties": properties}));
         let dashboard = Dashboard { name: "d".to_string(), charts: vec![chart], ..Dashboard::default() };

@@ -15,6 +15,9 @@ use crate::{ApiError, ApiRequest, ApiResponse, Management};
 /// Each dashboard is a write of its own, during which nobody else can save.
 const MAX_IMPORTED_DASHBOARDS: usize = 1000;
 
+/// Stored dashboards with their ids, by their names.
+type Namesakes = BTreeMap<String, Vec<(ResourceId, Dashboard)>>;
+
 /// `POST /api/v2/dashboards/import`.
 pub(crate) fn import(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
     organization_id(node, request)?;
@@ -79,8 +82,8 @@ fn find_namesakes(
     node: &Management,
     request: &ApiRequest,
     dashboards: &[Dashboard],
-) -> Result<BTreeMap<String, Vec<(ResourceId, Dashboard)>>, ApiError> {
-    let mut namesakes: BTreeMap<String, Vec<_>> = dashboards
+) -> Result<Namesakes, ApiError> {
+    let mut namesakes: Namesakes = dashboards
         .iter()
         .map(|dashboard| (dashboard.name.clone(), Vec::new()))
         .collect();

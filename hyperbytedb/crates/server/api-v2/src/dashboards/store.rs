@@ -310,3 +310,12 @@ fn write_error(error: WriteError) -> ApiError {
     };
     ApiError::new(code, format!("cannot save the dashboard: {error}"))
 }
+
+#[cfg(test)]
+mod tests {
+    /// The crate `auth` has the name too, since it would otherwise be compiled again whenever a converter changes.
+    #[test]
+    fn rights_guard_the_database_that_has_the_dashboards() {
+        assert_eq!(auth::DASHBOARDS_DATABASE, super::DATABASE);
+    }
+}
