@@ -14,7 +14,7 @@ interface Marks extends Pick<PlotSettings, 'threshold' | 'isStepped'> {
   description?: string
 }
 
-function useMedia(query: string): boolean {
+export function useMedia(query: string): boolean {
   const media = useMemo(() => matchMedia(query), [query])
   const [matches, setMatches] = useState(media.matches)
   useEffect(() => {

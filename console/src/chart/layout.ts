@@ -42,6 +42,22 @@ export function groupByScale(lines: Line[], ratio: number = MAX_SCALE_RATIO): Li
   return charts.size > MAX_CHARTS ? groupByScale(lines, ratio * MAX_SCALE_RATIO) : [...charts.values()]
 }
 
+/** The heights of lines that each lie on top of those after them. Lines that are switched off add nothing. */
+export function stacked(lines: Pick<Line, 'label' | 'values'>[], hiddenLines: Set<string>): Value[][] {
+  const totals: number[] = []
+  const raise = (value: Value, point: number): Value => {
+    if (typeof value !== 'number') return value
+
+    totals[point] = (totals[point] ?? 0) + value
+    return totals[point]
+  }
+
+  return [...lines]
+    .reverse()
+    .map(({ label, values }) => (hiddenLines.has(label) ? values : values.map(raise)))
+    .reverse()
+}
+
 /** The indexes of the first and the last point of an unbroken part of a line. */
 export type Segment = [first: number, last: number]
 

@@ -3,7 +3,8 @@ import uPlot from 'uplot'
 import type { Lines } from '../result/lines'
 import { wallClock, type Zone, zoneName } from '../time/zone'
 import { legendValue, timeLabels, valueLabels } from './labels'
-import { isDrawable, type Segment, segments } from './layout'
+import { isDrawable, type Segment, segments, stacked } from './layout'
+import { legendName } from './legend'
 
 export interface TimeAxis {
   /** The range that the axis must cover, even where it has no points. */
@@ -26,6 +27,16 @@ export interface PlotSettings extends TimeAxis {
   threshold?: number
   /** Whether each value lasts until the next one, instead of changing gradually. */
   isStepped?: boolean
+  /** Whether each value is a bar. */
+  hasBars?: boolean
+  /** Whether the area below each line is filled. */
+  isShaded?: boolean
+  /** Whether each line lies on top of the lines after it. */
+  isStacked?: boolean
+  /** How the legend shows a value. */
+  valueText?(value: number): string
+  /** Changes the options before the chart is drawn. */
+  adjust?(options: uPlot.Options): void
 }
 
 const HUES = [255, 30, 150, 320, 85, 200, 0, 120, 285, 60]
@@ -38,9 +49,12 @@ const MIN_DRAG_PX = 4
 const MIN_SEGMENT_PX = 4
 /** The share of the value axis that stays free at each end, as uPlot has it by default. */
 const VALUE_MARGIN = 0.1
+const SHADE_OPACITY = 0.14
+/** The share of its interval that a bar fills, and its greatest width in pixels. */
+const BAR_SIZE: [number, number] = [0.8, 60]
 
 function lineSeries(
-  { times, isDark, hiddenLines, isStepped }: PlotSettings,
+  { times, isDark, hiddenLines, isStepped, hasBars, isShaded, isStacked, valueText = legendValue }: PlotSettings,
   { label, values }: PlotSettings['lines'][number],
   index: number,
 ): uPlot.Series {
@@ -48,15 +62,30 @@ function lineSeries(
   const x = (plot: uPlot, point: number): number => plot.valToPos(times[point] ?? 0, 'x', true)
   const isShort = (plot: uPlot, [first, last]: Segment): boolean =>
     x(plot, last) - x(plot, first) < MIN_SEGMENT_PX * devicePixelRatio
-  const stroke = `oklch(${isDark ? 0.76 : 0.56} 0.15 ${HUES[index % HUES.length]})`
-  return {
-    label,
+  const colour = (opacity: number): string =>
+    `oklch(${isDark ? 0.76 : 0.56} 0.15 ${HUES[index % HUES.length]} / ${opacity})`
+  const stroke = colour(1)
+  const common: uPlot.Series = {
+    label: legendName(label),
     stroke,
     show: !hiddenLines.has(label),
+    // The legend shows a line's own value, also where a stack draws it higher.
+    value: (_, __, ___, point): string => {
+      const value = point === null ? undefined : values[point]
+      return typeof value === 'number' ? valueText(value) : ''
+    },
+  }
+  if (hasBars) {
+    const paths = uPlot.paths.bars?.({ size: BAR_SIZE })
+    return { ...common, paths, width: 0, fill: colour(isStacked ? 1 : 0.7), points: { show: false } }
+  }
+
+  return {
+    ...common,
     dash: index < HUES.length ? undefined : [2 + 2 * Math.floor(index / HUES.length), 3],
     width: 1.5,
+    fill: isShaded ? colour(SHADE_OPACITY) : undefined,
     ...(isStepped && { paths: uPlot.paths.stepped?.({ align: 1 }) }),
-    value: (_, value): string => (typeof value === 'number' ? legendValue(value) : ''),
     gaps: (plot): uPlot.Series.Gaps =>
       parts.slice(1).map(([first], previous) => [x(plot, parts[previous]?.[1] ?? first), x(plot, first)]),
     points: {
@@ -101,11 +130,20 @@ function drawThreshold(plot: uPlot, threshold: number, isDark: boolean): void {
   context.restore()
 }
 
+/** The ends of a value axis for values between these limits. */
+export const rangeAround = (min: number, max: number): uPlot.Range.MinMax =>
+  uPlot.rangeNum(min, max, VALUE_MARGIN, true)
+
 /** The limits are null while all lines are switched off. */
 const scaleWith = (threshold: number): uPlot.Scale => ({
   range: (_, min: number | null, max: number | null): uPlot.Range.MinMax =>
-    uPlot.rangeNum(Math.min(min ?? threshold, threshold), Math.max(max ?? threshold, threshold), VALUE_MARGIN, true),
+    rangeAround(Math.min(min ?? threshold, threshold), Math.max(max ?? threshold, threshold)),
 })
+
+/** The times, and the heights at which each line is drawn. */
+function plotData({ times, lines, hiddenLines, isStacked }: PlotSettings): uPlot.AlignedData {
+  return [times, ...(isStacked ? stacked(lines, hiddenLines) : lines.map(({ values }) => values))] as uPlot.AlignedData
+}
 
 export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
   const { times, lines, span, zone, onRange, hiddenLines, isDark } = settings
@@ -121,11 +159,14 @@ export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
     const from = Math.floor(plot.posToVal(left, 'x'))
     onRange?.(from, Math.max(from + 1, Math.ceil(plot.posToVal(left + width, 'x'))))
   }
-  const recordHidden = (plot: uPlot): void => {
+  const recordHidden = (plot: uPlot, _: number | null, { show }: uPlot.Series): void => {
+    if (show === undefined) return
+
     for (const [index, { label }] of lines.entries()) {
       if (plot.series[index + 1]?.show) hiddenLines.delete(label)
       else hiddenLines.add(label)
     }
+    if (settings.isStacked) plot.setData(plotData(settings))
   }
   const options: uPlot.Options = {
     width: element.clientWidth,
@@ -149,7 +190,9 @@ export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
       draw: threshold === undefined ? [] : [(plot): void => drawThreshold(plot, threshold, isDark)],
     },
   }
-  const plot = new uPlot(options, [times, ...lines.map(({ values }) => values)] as uPlot.AlignedData, element)
+  settings.adjust?.(options)
+
+  const plot = new uPlot(options, plotData(settings), element)
   // A long legend scrolls, which needs the keyboard focus.
   element.querySelector('.u-legend')?.setAttribute('tabindex', '0')
   return plot

@@ -1,10 +1,12 @@
 import type { JSX } from 'preact'
-import { useEffect, useMemo, useState } from 'preact/hooks'
+import { useMemo, useState } from 'preact/hooks'
 import { newAlertParameters } from '../alerts/from-query'
+import { useAutoRefresh } from '../auto-refresh'
 import type { TimeAxis } from '../chart/plot'
 import { type ChartScope, chartScope } from '../correction/chart-scope'
 import { DeleteHint } from '../correction/delete-hint'
 import { ReadingPicker } from '../correction/picker'
+import { AddToDashboardButton } from '../dashboards/load'
 import { moment } from '../format'
 import { rangeBounds, rangeText, usesVariable } from '../influxql/range'
 import { languageOf } from '../language'
@@ -32,40 +34,6 @@ interface Props {
 /** The error of the request, or of the first statement that failed. */
 export const failureMessage = ({ error, results }: Progress): string | undefined =>
   error?.message ?? results.find((result) => result.error)?.error
-
-/** A refresh that takes longer is pointed out. */
-const SLOW_REFRESH_MS = 3000
-
-/**
- * Refreshes the results each time that `seconds` have passed since the last refresh ended, and pauses while the tab is
- * hidden. Returns whether a refresh is taking long.
- */
-function useAutoRefresh(seconds: number | undefined, session: QuerySession): boolean {
-  const [isSlow, setSlow] = useState(false)
-  const [isHidden, setHidden] = useState(document.hidden)
-  useEffect(() => {
-    const update = (): void => setHidden(document.hidden)
-    document.addEventListener('visibilitychange', update)
-    return (): void => document.removeEventListener('visibilitychange', update)
-  }, [])
-  useEffect(() => {
-    if (!seconds || isHidden) return undefined
-    let isActive = true
-    const tick = async (): Promise<void> => {
-      if (!isActive) return
-      const timer = setTimeout(() => setSlow(true), SLOW_REFRESH_MS)
-      await session.refresh()
-      clearTimeout(timer)
-      setSlow(false)
-      if (isActive) setTimeout(tick, 1000 * seconds)
-    }
-    setTimeout(tick, 1000 * seconds)
-    return (): void => {
-      isActive = false
-    }
-  }, [seconds, isHidden, session])
-  return isSlow
-}
 
 function timeAxis({ spec, range, startedAt }: Execution, session: QuerySession): TimeAxis {
   const uses = (variable: '$time' | '$interval'): boolean => usesVariable(spec.q ?? '', variable, languageOf(spec))
@@ -154,6 +122,7 @@ export function Outcome({ session, execution, refresh = '', editorText }: Props)
         remark={remarks.filter(Boolean).join('; ')}
         actions={
           <>
+            <AddToDashboardButton execution={execution} />
             <AlertLink spec={execution.spec} />
             {isAdmin && <RemoveButton execution={execution} onOpen={setPickerScope} />}
           </>

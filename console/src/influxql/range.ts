@@ -17,7 +17,7 @@ const BUCKETS = 300
 const BEGINNING = '-9223372036854775806'
 
 /** The length of a range in seconds; `undefined` for all times. */
-function secondsOf(range: Range): number | undefined {
+export function secondsOf(range: Range): number | undefined {
   if ('from' in range) return (range.to - range.from) / 1000
   const [, count, unit] = /^(\d+)([smhdw])$/.exec(range.last) ?? []
   return count && unit ? Number(count) * UNIT_SECONDS[unit]! : undefined

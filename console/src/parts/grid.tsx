@@ -1,6 +1,8 @@
+import type { JSX } from 'preact'
 import { useId, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { px } from '../format'
 import type { Column, Table } from '../result/table'
+import type { Cell } from '../server/query'
 import { useShared } from '../shared'
 import { type Zone, zone as chosenZone } from '../time/zone'
 import { Record } from './record'
@@ -49,7 +51,21 @@ function arrange(table: Table, charPx: number, zone: Zone): Placed[] {
   })
 }
 
-function Value({ table, row, placed, zone }: { table: Table; row: number; placed: Placed; zone: Zone }) {
+interface GridProps {
+  table: Table
+  size: number
+  label: string
+  /** Draws a value in another way than as its plain text. */
+  mark?(cell: Cell | undefined, text: string): JSX.Element
+}
+
+interface ValueProps extends Pick<GridProps, 'table' | 'mark'> {
+  row: number
+  placed: Placed
+  zone: Zone
+}
+
+function Value({ table, mark, row, placed, zone }: ValueProps) {
   const cell = table.cell(row, placed.column)
   const text = table.text(row, placed.column, zone)
   const line = oneLine(text)
@@ -62,13 +78,13 @@ function Value({ table, row, placed, zone }: { table: Table; row: number; placed
       style={style}
       title={text.length > 30 || line !== text ? text : undefined}
     >
-      {cell === null ? <i>null</i> : line}
+      {cell === null ? <i>null</i> : (mark?.(cell, line) ?? line)}
     </div>
   )
 }
 
 /** A table of any size, of which only the visible part is drawn. */
-export function Grid({ table, size, label }: { table: Table; size: number; label: string }) {
+export function Grid({ table, size, label, mark }: GridProps) {
   const grid = useRef<HTMLDivElement>(null)
   const ruler = useRef<HTMLSpanElement>(null)
   const id = useId()
@@ -183,7 +199,7 @@ export function Grid({ table, size, label }: { table: Table; size: number; label
               </div>
               <div role="presentation" class="cells">
                 {columns.map((placed) => (
-                  <Value key={placed.at} table={table} row={row} placed={placed} zone={zone} />
+                  <Value key={placed.at} table={table} mark={mark} row={row} placed={placed} zone={zone} />
                 ))}
               </div>
             </div>

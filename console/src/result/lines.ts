@@ -14,11 +14,11 @@ export interface Lines {
   isCut: boolean
 }
 
-const LINES_MAX = 50
+export const LINES_MAX = 50
 /** Numbers that a chart draws without a pause that somebody notices. */
 const VALUES_MAX = 2_000_000
 
-interface Line {
+export interface Line {
   measurement: string
   series: string
   column: string
@@ -26,18 +26,24 @@ interface Line {
   values: Value[]
 }
 
-export const isNumber = (cell: Cell | undefined) => typeof cell === 'number' || typeof cell === 'bigint'
+type Points = Pick<Line, 'times' | 'values'>
+
+export const isNumber = (cell: Cell | undefined): cell is number | bigint =>
+  typeof cell === 'number' || typeof cell === 'bigint'
 
 export const isTime = (cell: Cell | undefined) =>
   typeof cell === 'string' && /^\d{4}-\d\d-\d\d(T[\d:.]+(Z|[+-]\d\d:\d\d))?$/.test(cell)
 
 /** The columns of a series whose values are of one kind, each with its place in a row. */
-function columnsOf({ places, rows }: SeriesRows, isWanted: (cell: Cell | undefined) => boolean): [string, number][] {
+export function columnsOf(
+  { places, rows }: SeriesRows,
+  isWanted: (cell: Cell | undefined) => boolean,
+): [string, number][] {
   return [...places].filter(([, place]) => isWanted(rows.find((row) => row[place] !== null)?.[place]))
 }
 
 /** The place of the column for the time axis. In SQL it may have any name, and in Flux it is `_time`. */
-function timePlaceOf(series: SeriesRows, { language }: Table): number | undefined {
+export function timePlaceOf(series: SeriesRows, { language }: Table): number | undefined {
   const columns = columnsOf(series, isTime)
   const named = columns.find(([name]) => name === (language === 'flux' ? '_time' : 'time'))
   return (named ?? (language === 'sql' ? columns[0] : undefined))?.[1]
@@ -70,7 +76,7 @@ function byTags(series: SeriesRows, time: number, mayHaveTimes: boolean): Series
   })
 }
 
-function linesOf(series: SeriesRows, time: number): Line[] {
+export function linesOf(series: SeriesRows, time: number): Line[] {
   const { label } = series
   // An outer join can leave a row without a time.
   const rows = series.rows.filter((row) => row[time] !== null)
@@ -87,7 +93,7 @@ function linesOf(series: SeriesRows, time: number): Line[] {
 }
 
 /** All times of some lines, each once, from the first to the last. */
-function axisOf(lines: Line[]): Float64Array {
+function axisOf(lines: Points[]): Float64Array {
   const all = [...new Set(lines.map((line) => line.times))]
   const axis = new Float64Array(all.reduce((sum, times) => sum + times.length, 0))
   let end = 0
@@ -111,7 +117,7 @@ function placeOf(time: number, axis: Float64Array): number {
 }
 
 /** Puts lines with times of their own over one axis. */
-function align(lines: Line[]): { times: Float64Array; values: Value[][]; mergedCount: number } {
+export function align(lines: Points[]): { times: Float64Array; values: Value[][]; mergedCount: number } {
   const times = axisOf(lines)
   let mergedCount = 0
   const room = Math.max(1, Math.floor(VALUES_MAX / times.length))

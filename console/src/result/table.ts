@@ -21,6 +21,7 @@ export interface SeriesRows {
   measurement: string
   /** What tells the series apart from others; empty if there is only one. */
   label: string
+  tags: Record<string, string>
   places: Map<string, number>
   rows: Cell[][]
 }
@@ -73,6 +74,7 @@ export class Table {
       yield {
         measurement: owner.name,
         label: this.label(owner),
+        tags: owner.tags,
         places: owner.places,
         rows: this.cells.slice(begin, end),
       }

@@ -25,6 +25,7 @@ export interface Session {
   databases: DatabaseAccess[]
   tasks: Rights
   secrets: Rights
+  dashboards: Rights
 }
 
 /** Empty while the first response for this user is pending. */
@@ -39,6 +40,7 @@ export interface Access {
   databases: DatabaseAccess[]
   tasks: Rights
   secrets: Rights
+  dashboards: Rights
   canRead(database: string): boolean
   canWrite(database: string): boolean
 }
@@ -52,12 +54,19 @@ export const isSignedOut = ({ error }: SessionState): boolean => hasStatus(error
 export const useSession = (): SessionState => useShared(state)
 
 export function useAccess(): Access {
-  const { admin = false, databases = [], tasks = NO_RIGHTS, secrets = NO_RIGHTS } = useSession().session ?? {}
+  const {
+    admin = false,
+    databases = [],
+    tasks = NO_RIGHTS,
+    secrets = NO_RIGHTS,
+    dashboards = NO_RIGHTS,
+  } = useSession().session ?? {}
   return {
     isAdmin: admin,
     databases,
     tasks,
     secrets,
+    dashboards,
     canRead: (database) => admin || databases.some(({ name, read }) => read && name === database),
     canWrite: (database) => admin || databases.some(({ name, write }) => write && name === database),
   }

@@ -9,8 +9,8 @@ import { texts } from './stream'
 export const UNBOUNDED = `start: ${new Date(-TIME_LIMIT_MS).toISOString()}, stop: ${new Date(TIME_LIMIT_MS).toISOString()}`
 
 /** Sends a Flux script. Unless it is confirmed, the node refuses one that writes. */
-function requestFlux({ text, isConfirmed }: Statements, signal?: AbortSignal): Promise<Response> {
-  const query = JSON.stringify({ query: text, dialect: { annotations: ['datatype', 'group', 'default'] } })
+function requestFlux({ text, target: { extern }, isConfirmed }: Statements, signal?: AbortSignal): Promise<Response> {
+  const query = JSON.stringify({ query: text, extern, dialect: { annotations: ['datatype', 'group', 'default'] } })
   const body = new Blob([query], { type: 'application/json' })
   return request('api/v2/query', { method: 'POST', parameters: { read_only: String(!isConfirmed) }, body, signal })
 }

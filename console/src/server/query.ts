@@ -25,6 +25,8 @@ export interface Target {
   policy?: string
   /** InfluxQL if it is missing. */
   language?: Language
+  /** Options for a Flux script, as a syntax tree. */
+  extern?: unknown
 }
 
 /** Statements, and whether they may change something. */

@@ -16,7 +16,7 @@ export const hasStatus = (error: unknown, status: number): error is RequestError
   error instanceof RequestError && error.status === status
 
 export interface Call {
-  method?: 'GET' | 'POST' | 'PATCH' | 'DELETE'
+  method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   parameters?: Record<string, string | undefined>
   body?: BodyInit
   accept?: string

@@ -16,6 +16,7 @@ const PAGES = [
     { db: DATABASE, q: 'SHOW DATABASES; SELECT * FROM cpu LIMIT 9; SELECT x(y) FROM cpu' },
     'undefined function',
   ],
+  ['dashboards', {}, 'No dashboards yet'],
   ['alerts', {}, 'No alerts'],
   ['schema', { db: DATABASE }, 'month'],
   ['schema', { db: DATABASE, measurement: HOSTILE }, 'string'],

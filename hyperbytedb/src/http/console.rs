@@ -2,7 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io::Write;
-use std::sync::LazyLock;
+use std::sync::OnceLock;
 
 use bytes::Bytes;
 use flate2::Compression;
@@ -17,57 +17,86 @@ use super::common::compress::accepts_gzip;
 use super::common::error::HttpError;
 use super::common::response::{HttpResponse, ResponseBody, respond};
 
-/// The bundled console page, or a placeholder that explains why it is missing.
-const PAGE: &str = include_str!(concat!(env!("OUT_DIR"), "/console-page"));
-
 /// The page itself declares its allowed scripts and styles, but only a header can prevent framing by other pages.
 const CSP_HEADER: HeaderValue =
     HeaderValue::from_static("frame-ancestors 'none'; base-uri 'none'; form-action 'none'");
 
-struct CompressedPage {
+/// A file that is built into the program.
+pub struct ConsoleFile {
+    text: &'static str,
+    content_type: &'static str,
+    compressed: OnceLock<Option<Compressed>>,
+}
+
+/// The bundled console page, or a placeholder that explains why it is missing.
+pub static PAGE: ConsoleFile = ConsoleFile {
+    text: include_str!(concat!(env!("OUT_DIR"), "/console-page")),
+    content_type: "text/html; charset=utf-8",
+    compressed: OnceLock::new(),
+};
+
+/// The script that the page fetches when it first shows dashboards.
+pub static DASHBOARDS_SCRIPT: ConsoleFile = ConsoleFile {
+    text: include_str!(concat!(env!("OUT_DIR"), "/console-dashboards")),
+    content_type: "text/javascript; charset=utf-8",
+    compressed: OnceLock::new(),
+};
+
+struct Compressed {
     gzipped: Bytes,
     etag: HeaderValue,
 }
 
-static COMPRESSED_PAGE: LazyLock<Option<CompressedPage>> = LazyLock::new(|| {
+fn compress(text: &str) -> Option<Compressed> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::best());
-    encoder.write_all(PAGE.as_bytes()).ok()?;
+    encoder.write_all(text.as_bytes()).ok()?;
+
     let mut hasher = DefaultHasher::new();
-    PAGE.hash(&mut hasher);
-    Some(CompressedPage {
+    text.hash(&mut hasher);
+
+    Some(Compressed {
         gzipped: encoder.finish().ok()?.into(),
         etag: HeaderValue::try_from(format!("\"{:016x}\"", hasher.finish())).ok()?,
     })
-});
+}
 
-/// `GET /console/`.
+/// `GET /console/`, and the script beside it.
 ///
 /// # Errors
-/// When the page is turned off.
-pub fn page(request_headers: &HeaderMap, is_enabled: bool) -> Result<HttpResponse, HttpError> {
+/// When the console is turned off.
+pub fn serve(
+    file: &ConsoleFile,
+    request_headers: &HeaderMap,
+    is_enabled: bool,
+) -> Result<HttpResponse, HttpError> {
     if !is_enabled {
         return Err(HttpError::NotFound);
     }
-    let page = COMPRESSED_PAGE.as_ref().ok_or(HttpError::Internal)?;
-    let is_cached = request_headers.get(IF_NONE_MATCH) == Some(&page.etag);
+
+    let compressed = file
+        .compressed
+        .get_or_init(|| compress(file.text))
+        .as_ref()
+        .ok_or(HttpError::Internal)?;
+    let is_cached = request_headers.get(IF_NONE_MATCH) == Some(&compressed.etag);
     let use_gzip = accepts_gzip(request_headers);
     let body = match (is_cached, use_gzip) {
         (true, _) => ResponseBody::empty(),
-        (false, true) => ResponseBody::from(page.gzipped.clone()),
-        (false, false) => ResponseBody::from(Bytes::from_static(PAGE.as_bytes())),
+        (false, true) => ResponseBody::from(compressed.gzipped.clone()),
+        (false, false) => ResponseBody::from(Bytes::from_static(file.text.as_bytes())),
     };
     let status = if is_cached {
         StatusCode::NOT_MODIFIED
     } else {
         StatusCode::OK
     };
-    let mut response = respond(status, "text/html; charset=utf-8", body);
+    let mut response = respond(status, file.content_type, body);
     let headers = response.headers_mut();
     if use_gzip && !is_cached {
         headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
     }
     headers.insert(VARY, HeaderValue::from_static("accept-encoding"));
-    headers.insert(ETAG, page.etag.clone());
+    headers.insert(ETAG, compressed.etag.clone());
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-cache"));
     headers.insert(CONTENT_SECURITY_POLICY, CSP_HEADER);
     // Under `no-referrer`, some browsers send `Origin: null` even to the page's own server.

@@ -402,7 +402,14 @@ impl RouteBackends {
             RouteAction::Correct => Box::pin(self.correct(request)).await,
             RouteAction::Digest => Box::pin(backup::digest(&self.reads, engine, request)).await,
             RouteAction::Migration => Box::pin(self.migrate(request)).await,
-            RouteAction::Console => console::page(&request.headers, self.console_enabled),
+            RouteAction::Console => {
+                console::serve(&console::PAGE, &request.headers, self.console_enabled)
+            }
+            RouteAction::ConsoleDashboards => console::serve(
+                &console::DASHBOARDS_SCRIPT,
+                &request.headers,
+                self.console_enabled,
+            ),
             RouteAction::Root => {
                 console::root(&request.headers, self.console_enabled, self.replaces_v2)
             }

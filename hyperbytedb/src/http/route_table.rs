@@ -74,6 +74,7 @@ pub enum RouteAction {
     Migration,
     Cardinality,
     Console,
+    ConsoleDashboards,
     Root,
     Files,
     Metrics,

@@ -56,7 +56,10 @@ fn console_passes_its_unit_tests() {
 fn console_is_served_with_etag_unless_disabled() {
     let sandbox = Sandbox::new().with("console", "enabled", "false");
     let disabled_node = sandbox.start();
-    assert_eq!(disabled_node.client().get("/console/").status, 404);
+    for path in ["/console/", "/console/dashboards.js"] {
+        assert_eq!(disabled_node.client().get(path).status, 404, "{path}");
+    }
+
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     assert_eq!(node.client().get("/").status, 404);

@@ -594,6 +594,16 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         access: RouteAccess::Public,
+        description: "Serves the script that the console loads when it first shows dashboards.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/console/dashboards.js""#,
+        ..Route::new(
+            "/console/dashboards.js",
+            "GET",
+            RouteAction::ConsoleDashboards,
+        )
+    },
+    Route {
+        access: RouteAccess::Public,
         description: "Redirects browsers to `/console/`. Other clients get 404, as in InfluxDB 1.x, or 200 \
         [in place of 2.x](drop-in.md#in-place-of-2x).",
         example: r#"curl --fail --header 'Accept: text/html' "$HYPERBYTEDB_URL/""#,

@@ -1,0 +1,158 @@
+/** The cells of a dashboard, with the lists that choose what they show, and the menu that edits them. */
+import type { JSX } from 'preact'
+import { useMemo, useRef, useState } from 'preact/hooks'
+import { rangeOf, rangeText } from '../influxql/range'
+import { link } from '../route'
+import { choose, chosenLabels, chosenRange, queryLink } from './address'
+import { Cell } from './cell'
+import { type CellEdits, CellMenu } from './cell-menu'
+import { Controls } from './controls'
+import { RenameDialog } from './dialogs'
+import { asText, cellName, type Dashboard, type DashboardCell, queriesOf } from './document'
+import { moved, placesOf } from './layout'
+import { QueryQueue, useAnswers } from './queries/queue'
+import { requestFor } from './queries/request'
+import { runQuery } from './queries/run'
+import { Variables } from './queries/variables'
+
+interface Props {
+  dashboard: Dashboard
+  parameters: Record<string, string>
+  /** Missing if the user may not change dashboards. */
+  onEdit?(cells: DashboardCell[]): void
+}
+
+interface Removal {
+  name: string
+  before: DashboardCell[]
+  after: DashboardCell[]
+}
+
+/** Dragging over a chart sets the range of all, and a double click returns to the range before the first drag. */
+function useZoom(range: string | undefined): { onRange(from: number, to: number): void; onReset(): void } {
+  const zoom = useRef<{ from?: string; to: string } | undefined>(undefined)
+  const isZoomed = zoom.current !== undefined && zoom.current.to === range
+
+  return {
+    onRange: (from, to) => {
+      zoom.current = { from: isZoomed ? zoom.current?.from : range, to: rangeText({ from, to }) }
+      choose({ range: zoom.current.to })
+    },
+    onReset: () => {
+      if (isZoomed) choose({ range: zoom.current?.from ?? rangeText(chosenRange({})) })
+    },
+  }
+}
+
+export function Board({ dashboard, parameters, onEdit }: Props): JSX.Element {
+  const cells = dashboard.charts
+  const queue = useMemo(() => new QueryQueue(runQuery), [])
+  const places = useMemo(() => placesOf(cells), [cells])
+  const range = chosenRange(parameters)
+  const zoom = useZoom(parameters.range)
+  const [menu, setMenu] = useState<{ index: number; opener: HTMLElement }>()
+  const [renamedIndex, setRenamedIndex] = useState<number>()
+  const [removal, setRemoval] = useState<Removal>()
+
+  const { variables, requests } = useAnswers(queue, true, (answerOf) => {
+    const variables = new Variables(dashboard.variables, chosenLabels(parameters), range, answerOf)
+    return { variables, requests: cells.map((cell) => queriesOf(cell).map((query) => variables.request(query))) }
+  })
+
+  const change = (index: number, options: DashboardCell): void =>
+    onEdit?.(cells.map((cell, at) => (at === index ? { ...cell, ...options } : cell)))
+  const editsOf = (index: number, cell: DashboardCell): CellEdits => ({
+    canMove: (move) => moved(cells, index, move) !== undefined,
+    change: (options) => change(index, options),
+    rename: () => {
+      setMenu(undefined)
+      setRenamedIndex(index)
+    },
+    move: (move) => {
+      const after = moved(cells, index, move)
+      if (!after) return
+
+      onEdit?.(after)
+      if (move !== 'remove') return
+      setMenu(undefined)
+      setRemoval({ name: cellName(cell), before: cells, after })
+    },
+  })
+  const queryLinksOf = (cell: DashboardCell): string[] =>
+    queriesOf(cell).map((query) => {
+      const request = variables.request(query)
+      return queryLink('ready' in request ? request.ready : requestFor(query, range, []), range)
+    })
+
+  const menuCell = menu && cells[menu.index]
+  return (
+    <>
+      <Controls variables={variables.resolved} range={range} refresh={parameters.refresh} queue={queue} />
+      {parameters.range && !rangeOf(parameters.range) && (
+        <p class="note lead">“{parameters.range}” is not a time range, so the last hour is shown.</p>
+      )}
+      {cells.length === 0 && (
+        <p class="empty">
+          This dashboard has no cells. Make a chart on the <a href={link('query')}>Query page</a>, and click “Add to
+          dashboard…”.
+        </p>
+      )}
+      <div class="cell-grid">
+        {places.map((place) => (
+          // A removal gives the later cells other indexes, and no cell must show what another has loaded.
+          <Cell
+            key={`${place.index} of ${cells.length}`}
+            cell={cells[place.index] ?? {}}
+            place={place}
+            requests={requests[place.index] ?? []}
+            queue={queue}
+            onMenu={(opener) => setMenu({ index: place.index, opener })}
+            {...zoom}
+          />
+        ))}
+      </div>
+      {menu && menuCell && (
+        <CellMenu
+          key={menu}
+          cell={menuCell}
+          opener={menu.opener}
+          queryLinks={queryLinksOf(menuCell)}
+          edits={onEdit && editsOf(menu.index, menuCell)}
+          onClose={() => setMenu((open) => (open === menu ? undefined : open))}
+        />
+      )}
+      {renamedIndex !== undefined && (
+        <RenameDialog
+          title="Rename the cell"
+          name={asText(cells[renamedIndex]?.name)}
+          onRename={(name) => change(renamedIndex, { name })}
+          onClose={() => setRenamedIndex(undefined)}
+        />
+      )}
+      {removal?.after === cells && (
+        <RemovalNotice
+          name={removal.name}
+          onUndo={() => onEdit?.(removal.before)}
+          onDismiss={() => setRemoval(undefined)}
+        />
+      )}
+    </>
+  )
+}
+
+function RemovalNotice({ name, onUndo, onDismiss }: { name: string; onUndo(): void; onDismiss(): void }): JSX.Element {
+  return (
+    <p class="tools removal-notice" role="status">
+      The cell “{name}” was removed.
+      <button type="button" ref={focusOnce} onClick={onUndo}>
+        Undo
+      </button>
+      <button type="button" onClick={onDismiss}>
+        Dismiss
+      </button>
+    </p>
+  )
+}
+
+/** The menu that had the keyboard focus has gone with its cell. */
+const focusOnce = (button: HTMLElement | null): void => button?.focus({ preventScroll: true })

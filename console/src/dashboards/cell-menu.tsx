@@ -1,0 +1,129 @@
+/** The menu of a cell. It stays where it was opened, so that a button can be pressed again while the cell moves. */
+import type { JSX } from 'preact'
+import { useLayoutEffect, useRef } from 'preact/hooks'
+import { px } from '../format'
+import { asText, cellName, type DashboardCell, KINDS, kindOf } from './document'
+import type { Move } from './layout'
+import { Note } from './views/note'
+
+const MOVES: [Move, string][] = [
+  ['wider', 'Wider'],
+  ['narrower', 'Narrower'],
+  ['taller', 'Taller'],
+  ['shorter', 'Shorter'],
+  ['earlier', 'Earlier'],
+  ['later', 'Later'],
+]
+const SCREEN_MARGIN_PX = 8
+
+export interface CellEdits {
+  canMove(move: Move): boolean
+  move(move: Move): void
+  change(options: DashboardCell): void
+  rename(): void
+}
+
+interface Props {
+  cell: DashboardCell
+  /** The button that has opened the menu. */
+  opener: HTMLElement
+  /** The addresses of the cell's queries on the Query page. */
+  queryLinks: string[]
+  /** Missing if the user may not change dashboards. */
+  edits?: CellEdits
+  onClose(): void
+}
+
+function placeBelow(menu: HTMLElement, opener: HTMLElement): void {
+  const { right, bottom } = opener.getBoundingClientRect()
+  const lowestTop = innerHeight - menu.offsetHeight - SCREEN_MARGIN_PX
+
+  menu.style.left = px(Math.max(SCREEN_MARGIN_PX, right - menu.offsetWidth))
+  menu.style.top = px(Math.max(SCREEN_MARGIN_PX, Math.min(bottom, lowestTop)))
+}
+
+function KindSelect({ cell, edits }: { cell: DashboardCell; edits: CellEdits }): JSX.Element {
+  const kind = kindOf(cell)
+  // A kind that is not drawn stays in the list while the menu is open, so that the user can return to it.
+  const undrawnKind = useRef(kind ? undefined : asText(cell.kind)).current
+
+  return (
+    <label class="choose">
+      <span>Kind</span>
+      <select value={kind ?? undrawnKind} onChange={(event) => edits.change({ kind: event.currentTarget.value })}>
+        {undrawnKind !== undefined && <option value={undrawnKind}>{undrawnKind}</option>}
+        {Object.entries(KINDS)
+          .filter(([value]) => value !== 'Markdown')
+          .map(([value, label]) => (
+            <option key={value} value={value}>
+              {label}
+            </option>
+          ))}
+      </select>
+    </label>
+  )
+}
+
+function EditButtons({ cell, edits }: { cell: DashboardCell; edits: CellEdits }): JSX.Element {
+  return (
+    <>
+      {kindOf(cell) !== 'Markdown' && (
+        <>
+          <button type="button" onClick={edits.rename}>
+            Rename…
+          </button>
+          <KindSelect cell={cell} edits={edits} />
+        </>
+      )}
+      {MOVES.map(([move, label]) => (
+        // A disabled button would lose the keyboard focus.
+        <button
+          key={move}
+          type="button"
+          class="half"
+          aria-disabled={!edits.canMove(move)}
+          onClick={() => edits.move(move)}
+        >
+          {label}
+        </button>
+      ))}
+      <button type="button" class="bad" onClick={() => edits.move('remove')}>
+        Remove
+      </button>
+    </>
+  )
+}
+
+export function CellMenu({ cell, opener, queryLinks, edits, onClose }: Props): JSX.Element {
+  const element = useRef<HTMLDivElement>(null)
+
+  useLayoutEffect(() => {
+    const menu = element.current
+    if (!menu) return undefined
+
+    menu.showPopover()
+    placeBelow(menu, opener)
+    menu.querySelector<HTMLElement>('a, button')?.focus()
+    return () => queueMicrotask(() => document.activeElement === document.body && opener.focus({ preventScroll: true }))
+  }, [opener])
+
+  const note = kindOf(cell) === 'Markdown' || cell.noteOnEmpty === true ? '' : asText(cell.note)
+  return (
+    <div
+      ref={element}
+      popover="auto"
+      class="cell-menu"
+      role="dialog"
+      aria-label={`Menu of ${cellName(cell)}`}
+      onToggle={(event) => event.newState === 'closed' && onClose()}
+    >
+      {queryLinks.map((href, index) => (
+        <a key={href} class="button" href={href}>
+          {queryLinks.length > 1 ? `Open query ${index + 1} in Query` : 'Open in Query'}
+        </a>
+      ))}
+      {edits && <EditButtons cell={cell} edits={edits} />}
+      {note && <Note text={note} />}
+    </div>
+  )
+}

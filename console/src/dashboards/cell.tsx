@@ -1,0 +1,99 @@
+import type { JSX } from 'preact'
+import { useEffect, useErrorBoundary, useId, useRef, useState } from 'preact/hooks'
+import type { TimeAxis } from '../chart/plot'
+import { asText, cellName, type DashboardCell, kindOf } from './document'
+import type { Place } from './layout'
+import { type QueryQueue, useAnswers } from './queries/queue'
+import type { Answer, QueryRequest } from './queries/request'
+import type { Outcome } from './queries/variables'
+import { Note } from './views/note'
+import { Message, View } from './views/view'
+
+/** Cells this far beyond the screen are loaded too, so that they are ready when the user scrolls to them. */
+const NEAR_MARGIN = '300px'
+
+interface Props extends Omit<TimeAxis, 'span'> {
+  cell: DashboardCell
+  place: Place
+  /** One for each of the cell's queries. */
+  requests: Outcome<QueryRequest>[]
+  queue: QueryQueue
+  onMenu(button: HTMLElement): void
+}
+
+function useIsNear(element: { current: HTMLElement | null }): boolean {
+  const [isNear, setNear] = useState(false)
+
+  useEffect(() => {
+    const update = (entries: IntersectionObserverEntry[]): void => setNear(entries.at(-1)?.isIntersecting ?? false)
+    const observer = new IntersectionObserver(update, { rootMargin: NEAR_MARGIN })
+    if (element.current) observer.observe(element.current)
+    return () => observer.disconnect()
+  }, [element])
+
+  return isNear
+}
+
+/** The last complete list of answers, which stays the same object until one of them changes. */
+function useLastAnswers(current: (Answer | undefined)[]): Answer[] | undefined {
+  const last = useRef<Answer[] | undefined>(undefined)
+  const answers = current.filter((answer) => answer !== undefined)
+  const isSame = last.current?.length === answers.length && last.current.every((old, at) => old === answers[at])
+
+  if (answers.length === current.length && !isSame) last.current = answers
+  return last.current
+}
+
+function Body({ cell, requests, queue, isNear, onRange, onReset }: Props & { isNear: boolean }): JSX.Element {
+  const current = useAnswers(queue, isNear, (answerOf) =>
+    requests.map((request) => ('ready' in request ? answerOf(request.ready) : undefined)),
+  )
+  const answers = useLastAnswers(current)
+  // One cell's odd options or data must not take the other cells with them.
+  const [drawingError, reset] = useErrorBoundary()
+  useEffect(() => reset(), [answers, cell])
+
+  const failure = requests.flatMap((request) => ('failure' in request ? [request.failure] : []))[0]
+  const content = (): JSX.Element => {
+    if (drawingError) return <Message isError>This cell cannot be drawn: {String(drawingError)}</Message>
+    if (failure) return <Message isError>{failure}</Message>
+    if (kindOf(cell) === 'Markdown') return <Note text={asText(cell.note)} />
+    if (!answers) return <p class="cell-message loading">Loading…</p>
+    return <View cell={cell} answers={answers} isNear={isNear} onRange={onRange} onReset={onReset} />
+  }
+
+  return (
+    <div class="cell-body" aria-busy={!failure && current.includes(undefined)}>
+      {content()}
+    </div>
+  )
+}
+
+export function Cell(props: Props): JSX.Element {
+  const { cell, place, onMenu } = props
+  const element = useRef<HTMLElement>(null)
+  const isNear = useIsNear(element)
+  const titleId = useId()
+
+  const name = cellName(cell)
+  const style = { '--x': place.x + 1, '--y': place.y + 1, '--width': place.width, '--height': place.height }
+  return (
+    <article ref={element} class="cell" data-kind={kindOf(cell)} style={style} aria-labelledby={titleId}>
+      <header>
+        <h2 id={titleId} title={name}>
+          {name}
+        </h2>
+        <button
+          type="button"
+          class="quiet"
+          aria-label={`Menu of ${name}`}
+          aria-haspopup="dialog"
+          onClick={(event) => onMenu(event.currentTarget)}
+        >
+          ⋯
+        </button>
+      </header>
+      <Body {...props} isNear={isNear} />
+    </article>
+  )
+}

@@ -1,0 +1,118 @@
+/** Where the cells of a dashboard stand on its grid, and how an edit moves them. */
+import { asNumber, type DashboardCell } from './document'
+
+export const COLUMNS = 12
+export const HEIGHT_MAX = 50
+
+export interface Place {
+  /** The cell's index among the dashboard's cells. */
+  index: number
+  x: number
+  y: number
+  width: number
+  height: number
+}
+
+export type Move = 'wider' | 'narrower' | 'taller' | 'shorter' | 'earlier' | 'later' | 'remove'
+
+const DEFAULT_SIZE = { width: 4, height: 3 }
+
+const within = (value: number, min: number, max: number): number => Math.min(Math.max(Math.round(value), min), max)
+
+const inReadingOrder = (a: Place, b: Place): number => a.y - b.y || a.x - b.x
+
+function storedPlace(cell: DashboardCell, index: number): Place {
+  const width = within(asNumber(cell.width) || DEFAULT_SIZE.width, 1, COLUMNS)
+  return {
+    index,
+    x: within(asNumber(cell.xPos) ?? 0, 0, COLUMNS - width),
+    y: within(asNumber(cell.yPos) ?? 0, 0, Number.MAX_SAFE_INTEGER),
+    width,
+    height: within(asNumber(cell.height) || DEFAULT_SIZE.height, 1, HEIGHT_MAX),
+  }
+}
+
+/** How far down each column is taken. */
+class Columns {
+  private readonly bottoms: number[] = new Array(COLUMNS).fill(0)
+
+  /** The first row below everything in these columns. */
+  freeRow(x: number, width: number): number {
+    return Math.max(...this.bottoms.slice(x, x + width))
+  }
+
+  take(place: Place): Place {
+    this.bottoms.fill(place.y + place.height, place.x, place.x + place.width)
+    return place
+  }
+}
+
+/** The places of the cells, in reading order. Empty rows are left out, and a cell that would cover another moves down. */
+export function placesOf(cells: DashboardCell[]): Place[] {
+  const columns = new Columns()
+  let emptyRows = 0
+
+  return cells
+    .map(storedPlace)
+    .sort(inReadingOrder)
+    .map((place) => {
+      emptyRows = Math.max(emptyRows, place.y - columns.freeRow(0, COLUMNS))
+      return columns.take({ ...place, y: Math.max(place.y - emptyRows, columns.freeRow(place.x, place.width)) })
+    })
+    .sort(inReadingOrder)
+}
+
+/** Gives each cell the first place that is free and, in reading order, after the cell before it. */
+function packed(places: Place[]): Place[] {
+  const columns = new Columns()
+  let x = 0
+  let y = 0
+
+  return places.map((place) => {
+    while (x + place.width > COLUMNS || columns.freeRow(x, place.width) > y) {
+      x = (x + 1) % COLUMNS
+      if (x === 0) y++
+    }
+    return columns.take({ ...place, x, y })
+  })
+}
+
+function withPlaces(cells: DashboardCell[], places: Place[]): DashboardCell[] {
+  return [...places]
+    .sort((a, b) => a.index - b.index)
+    .map(({ index, x, y, width, height }) => ({ ...cells[index], xPos: x, yPos: y, width, height }))
+}
+
+/** The cells after a move of the one at `index`; `undefined` if that cell can go no further. */
+export function moved(cells: DashboardCell[], index: number, move: Move): DashboardCell[] | undefined {
+  const places = placesOf(cells)
+  const rank = places.findIndex((place) => place.index === index)
+  const [place] = rank < 0 ? [] : places.splice(rank, 1)
+  if (!place) return undefined
+  if (move === 'remove') return withPlaces(cells, packed(places))
+
+  const step = (more: Move, less: Move): number => Number(move === more) - Number(move === less)
+  const width = place.width + step('wider', 'narrower')
+  const height = place.height + step('taller', 'shorter')
+  const newRank = rank + step('later', 'earlier')
+  const fits = width >= 1 && width <= COLUMNS && height >= 1 && height <= HEIGHT_MAX
+  if (!fits || newRank < 0 || newRank > places.length) return undefined
+
+  places.splice(newRank, 0, { ...place, width, height })
+  return withPlaces(cells, packed(places))
+}
+
+/** Adds a cell after the last one, in the same row if it fits there. No other cell moves. */
+export function appended(cells: DashboardCell[], cell: DashboardCell): DashboardCell[] {
+  const places = placesOf(cells)
+  const columns = new Columns()
+  for (const place of places) columns.take(place)
+
+  const added = storedPlace(cell, cells.length)
+  const last = places.at(-1) ?? { x: 0, y: 0, width: 0 }
+  const x = last.x + last.width
+  const fitsBeside = x + added.width <= COLUMNS && columns.freeRow(x, added.width) <= last.y
+  const position = fitsBeside ? { x, y: last.y } : { x: 0, y: columns.freeRow(0, COLUMNS) }
+
+  return withPlaces([...cells, cell], [...places, { ...added, ...position }])
+}

@@ -1,0 +1,136 @@
+/** The page that lists the dashboards, and imports them from files. */
+import type { JSX } from 'preact'
+import { useState } from 'preact/hooks'
+import { count } from '../format'
+import { useLoaded } from '../loaded'
+import { Command } from '../parts/command'
+import { type Column, List } from '../parts/list'
+import { Page } from '../parts/page'
+import { Problem } from '../parts/problem'
+import { link } from '../route'
+import { useAccess } from '../server/access'
+import { dashboardLink } from './address'
+import { DeleteDialog } from './dialogs'
+import { DashboardPage } from './page'
+import { type ImportReport, importDashboards, type ListedDashboard, listDashboards } from './store'
+
+const OUTCOMES = {
+  created: 'was imported.',
+  unchanged: 'was already there.',
+  beside: 'was added beside a different dashboard of the same name.',
+}
+
+function ImportOutcome({ report: { dashboards, leftOut } }: { report: ImportReport }): JSX.Element {
+  const hasAlerts = leftOut.some(({ kind }) => /^(Check|Notification)/i.test(kind))
+  const canBeApplied = leftOut.some(({ kind }) => /^(Bucket|Task)$/i.test(kind))
+
+  return (
+    <div class="verdict" role="status">
+      {dashboards.map(({ id, name, outcome }) => (
+        <p key={id}>
+          “{name}” {OUTCOMES[outcome]}
+        </p>
+      ))}
+      {leftOut.length > 0 && <p>Left out: {leftOut.map(({ kind, name }) => `${kind} “${name}”`).join(', ')}.</p>}
+      {hasAlerts && (
+        <p class="doubtful">
+          The file’s checks and notifications do not run here. Create <a href={link('alerts')}>alerts</a> for them.
+        </p>
+      )}
+      {canBeApplied && (
+        <>
+          <p>This command also creates the file’s buckets and tasks:</p>
+          <Command text="hyperbytedb influx apply -f FILE" />
+        </>
+      )}
+    </div>
+  )
+}
+
+function Name({ dashboard: { id, name, description, damaged } }: { dashboard: ListedDashboard }): JSX.Element {
+  return (
+    <>
+      {damaged ? name : <a href={dashboardLink(id)}>{name}</a>}
+      {damaged ? <small class="bad">Damaged: {damaged}</small> : description && <small>{description}</small>}
+    </>
+  )
+}
+
+function DashboardList(): JSX.Element {
+  const loaded = useLoaded('dashboards', listDashboards)
+  const canEdit = useAccess().dashboards.write
+  const [imported, setImported] = useState<{ report?: ImportReport; error?: Error }>({})
+  const [doomed, setDoomed] = useState<ListedDashboard>()
+
+  const importFile = async (input: HTMLInputElement): Promise<void> => {
+    const file = input.files?.[0]
+    if (!file) return
+
+    setImported(
+      await importDashboards(file).then(
+        (report) => ({ report }),
+        (error: Error) => ({ error }),
+      ),
+    )
+    input.value = ''
+    loaded.again()
+  }
+  const importButton = (
+    <label class="button">
+      Import a file…
+      <input
+        type="file"
+        class="hidden"
+        accept=".json,.yml,.yaml"
+        onChange={(event) => importFile(event.currentTarget)}
+      />
+    </label>
+  )
+
+  const deleteButton = (dashboard: ListedDashboard): JSX.Element => (
+    <button type="button" aria-label={`Delete ${dashboard.name}`} onClick={() => setDoomed(dashboard)}>
+      Delete…
+    </button>
+  )
+  const columns: Column<ListedDashboard>[] = [
+    { name: 'Name', cell: (dashboard) => <Name dashboard={dashboard} /> },
+    { name: 'Cells', kind: 'number', cell: ({ cells }) => count(cells.length) },
+    ...(canEdit ? [{ name: '', kind: 'action' as const, cell: deleteButton }] : []),
+  ]
+  const advice = (
+    <>
+      {' '}
+      Make a chart on the <a href={link('query')}>Query page</a> and click “Add to dashboard…”, or import a template of
+      InfluxDB.
+    </>
+  )
+
+  return (
+    <Page title="Dashboards" tools={canEdit && importButton}>
+      <Problem error={imported.error} />
+      {imported.report && <ImportOutcome report={imported.report} />}
+      <List
+        label="Dashboards"
+        loaded={loaded}
+        id={({ id }) => id}
+        columns={columns}
+        empty={<span class="hint">No dashboards yet.{canEdit && advice}</span>}
+      />
+      {doomed && (
+        <DeleteDialog
+          dashboard={doomed}
+          onDeleted={() => {
+            setDoomed(undefined)
+            loaded.again()
+          }}
+          onClose={() => setDoomed(undefined)}
+        />
+      )}
+    </Page>
+  )
+}
+
+export function DashboardsPage({ parameters }: { parameters: Record<string, string> }): JSX.Element {
+  const { id } = parameters
+  return id ? <DashboardPage key={id} id={id} parameters={parameters} /> : <DashboardList />
+}

@@ -1,0 +1,135 @@
+/** The page of one dashboard. */
+import type { JSX } from 'preact'
+import { useEffect, useMemo, useState } from 'preact/hooks'
+import { draftOf } from '../drafts'
+import { Loading } from '../parts/list'
+import { Page } from '../parts/page'
+import { Problem } from '../parts/problem'
+import { go, link } from '../route'
+import { useAccess } from '../server/access'
+import { hasStatus } from '../server/request'
+import { useShared } from '../shared'
+import { Board } from './board'
+import { DeleteDialog, RenameDialog } from './dialogs'
+import { type Dashboard, isFlux, queriesOf } from './document'
+import { DashboardEditor, isOvertaken } from './editor'
+import { downloadTemplate } from './store'
+
+/** An editor with unsaved edits outlives a visit to another page. Any other starts from the stored dashboard. */
+function useEditor(id: string): DashboardEditor {
+  const editor = useMemo(() => {
+    const draft = draftOf<DashboardEditor>(`dashboard ${id}`)
+    if (!draft.value?.state.value.hasEdits) draft.value = new DashboardEditor(id)
+    return draft.value
+  }, [id])
+
+  useEffect(() => void editor.load(), [editor])
+  return editor
+}
+
+function UnsavedEdits({ editor, error }: { editor: DashboardEditor; error: Error }): JSX.Element {
+  const saveAsCopy = async (): Promise<void> => {
+    const id = await editor.saveAsCopy()
+    if (id) go('dashboards', { id })
+  }
+  const overtaken = `Somebody else has ${hasStatus(error, 404) ? 'deleted' : 'changed'} this dashboard meanwhile.`
+
+  return (
+    <div class="problem unsaved-edits" role="alert">
+      <p>Your changes are not saved. {isOvertaken(error) ? overtaken : error.message}</p>
+      <p class="tools">
+        {isOvertaken(error) ? (
+          <button type="button" onClick={saveAsCopy}>
+            Save mine as a copy
+          </button>
+        ) : (
+          <button type="button" onClick={() => editor.save()}>
+            Try again
+          </button>
+        )}
+        <button type="button" onClick={() => editor.discardEdits()}>
+          Discard my changes
+        </button>
+      </p>
+    </div>
+  )
+}
+
+function OpenDashboard(props: {
+  dashboard: Dashboard
+  editor: DashboardEditor
+  parameters: Record<string, string>
+}): JSX.Element {
+  const { dashboard, editor, parameters } = props
+  const { saveError, hasEdits } = useShared(editor.state)
+  const canEdit = useAccess().dashboards.write
+  const [dialog, setDialog] = useState<'rename' | 'delete'>()
+  const [download, setDownload] = useState<{ error?: Error }>()
+
+  const closeDialog = (): void => setDialog(undefined)
+  const startDownload = (): Promise<void> =>
+    downloadTemplate(dashboard).then(
+      () => setDownload({}),
+      (error: Error) => setDownload({ error }),
+    )
+  const tools = (
+    <>
+      <button type="button" disabled={hasEdits} onClick={startDownload}>
+        Download
+      </button>
+      {canEdit && (
+        <>
+          <button type="button" onClick={() => setDialog('rename')}>
+            Rename…
+          </button>
+          <button type="button" onClick={() => setDialog('delete')}>
+            Delete…
+          </button>
+        </>
+      )}
+    </>
+  )
+
+  return (
+    <Page title={dashboard.name} tools={tools}>
+      {dashboard.description && <p class="note lead dashboard-description">{dashboard.description}</p>}
+      {saveError && <UnsavedEdits editor={editor} error={saveError} />}
+      <Problem error={download?.error} />
+      {download && !download.error && !dashboard.charts.flatMap(queriesOf).every(isFlux) && (
+        <p class="note lead" role="status">
+          The file has cells in InfluxQL or SQL. HyperbyteDB can import them, but InfluxDB cannot run them.
+        </p>
+      )}
+      <Board
+        dashboard={dashboard}
+        parameters={parameters}
+        onEdit={canEdit ? (charts) => editor.edit({ charts }) : undefined}
+      />
+      {dialog === 'rename' && (
+        <RenameDialog
+          title="Rename the dashboard"
+          name={dashboard.name}
+          onRename={(name) => editor.edit({ name })}
+          onClose={closeDialog}
+        />
+      )}
+      {dialog === 'delete' && (
+        <DeleteDialog dashboard={dashboard} onDeleted={() => go('dashboards')} onClose={closeDialog} />
+      )}
+    </Page>
+  )
+}
+
+export function DashboardPage({ id, parameters }: { id: string; parameters: Record<string, string> }): JSX.Element {
+  const editor = useEditor(id)
+  const { dashboard, loadError } = useShared(editor.state)
+
+  if (dashboard) return <OpenDashboard dashboard={dashboard} editor={editor} parameters={parameters} />
+  if (!loadError) return <Loading />
+  return (
+    <Page title="Dashboard">
+      <Problem error={loadError} />
+      <a href={link('dashboards')}>All dashboards</a>
+    </Page>
+  )
+}

@@ -1,0 +1,28 @@
+/** What a dashboard asks of the node, and what it gets. */
+import { type Range, usesRange } from '../../influxql/range'
+import type { Result } from '../../result/run'
+import type { CellQuery } from '../document'
+import type { Bounds } from './window-period'
+
+/** Everything on which a query's answer depends. */
+export interface QueryRequest extends CellQuery {
+  /** Missing if the query does not use the dashboard's range. */
+  range?: Range
+  /** The variables that it uses, by name. */
+  values: [string, string][]
+}
+
+export interface Answer {
+  results: Result[]
+  /** Whether there are more rows than were read. */
+  isCut: boolean
+  /** The dashboard's range when the query ran, if the query reads that range. */
+  span?: Bounds
+  error?: Error
+}
+
+export function requestFor(query: CellQuery, range: Range, values: [string, string][]): QueryRequest {
+  // The tokens leave out what stands in a string's `${…}`.
+  const followsRange = usesRange(query.query, query.language ?? 'flux') || /timeRangeSt|windowPeriod/.test(query.query)
+  return { ...query, range: followsRange ? range : undefined, values }
+}

@@ -1,0 +1,45 @@
+/** Runs one query of a dashboard. Nothing here is confirmed, so the node refuses every change. */
+import { allTimeRange } from '../../explorer/all-time'
+import { type Range, rangeBounds, usesVariable, withRange } from '../../influxql/range'
+import { Run } from '../../result/run'
+import { isFlux } from '../document'
+import { externOf } from './extern'
+import { assignsV, withLiterals } from './references'
+import type { Answer, QueryRequest } from './request'
+
+const ANY_RANGE: Range = { last: '1h' }
+
+async function effectiveRange(request: QueryRequest, signal: AbortSignal): Promise<Range> {
+  const { query, range = ANY_RANGE, values } = request
+  const isAllTime = 'last' in range && range.last === 'all'
+
+  return isAllTime && isFlux(request) ? allTimeRange(withLiterals(query, new Map(values)), signal) : range
+}
+
+function prepare({ query, language, database, retentionPolicy, values }: QueryRequest, range: Range): Run {
+  if (language)
+    return new Run(withRange(query, range, language), { database, policy: retentionPolicy, language }, false)
+
+  const extern = assignsV(query) ? undefined : externOf(query, values, range, Date.now())
+  return new Run(query, { language: 'flux', extern }, false)
+}
+
+/** A failure is an answer too. */
+export async function runQuery(request: QueryRequest, signal: AbortSignal): Promise<Answer> {
+  try {
+    const range = await effectiveRange(request, signal)
+    signal.throwIfAborted()
+
+    const readsRange = usesVariable(request.query, '$time', request.language ?? 'flux')
+    const span = readsRange ? rangeBounds(range, Date.now()) : undefined
+    const run = prepare(request, range)
+    signal.addEventListener('abort', () => run.stop())
+    await run.go()
+
+    const { results, isCut, error } = run.progress.value
+    const refusal = results.find((result) => result.error)?.error
+    return { results, isCut, span, error: refusal === undefined ? error : new Error(refusal) }
+  } catch (error) {
+    return { results: [], isCut: false, error: error as Error }
+  }
+}

@@ -1,0 +1,128 @@
+/** Works out the choices and the values of a dashboard's variables, each after those that it uses. */
+import type { Range } from '../../influxql/range'
+import { cellText } from '../../result/table'
+import { asList, asRecord, asText, type CellQuery, type Variable } from '../document'
+import type { AnswerOf } from './queue'
+import { hasParameterV, referencesIn } from './references'
+import { type Answer, type QueryRequest, requestFor } from './request'
+
+export interface Choice {
+  /** What the list shows, and the address keeps. */
+  label: string
+  value: string
+}
+
+/** What something needs before it can go on: it is there, it is being loaded, or it has failed. */
+export type Outcome<T> = { ready: T } | { isLoading: true } | { failure: string }
+
+export interface Choices {
+  all: Choice[]
+  chosen: Choice
+}
+
+const asChoice = (value: string): Choice => ({ label: value, value })
+
+/** A template may have a number where it means its text. */
+const scalarText = (value: unknown): string => (typeof value === 'object' ? '' : String(value))
+
+const foundChoices = new WeakMap<Answer, Choice[]>()
+
+/** The distinct values of the column `_value`, sorted as InfluxDB sorts them. */
+function choicesIn(answer: Answer): Choice[] {
+  const known = foundChoices.get(answer)
+  if (known) return known
+
+  const values = answer.results
+    .flatMap(({ table }) => [...table.series()])
+    .flatMap(({ places, rows }) => rows.map((row) => cellText(row[places.get('_value') ?? -1])))
+    .filter((value) => value !== '')
+  const choices = [...new Set(values)].sort().map(asChoice)
+
+  foundChoices.set(answer, choices)
+  return choices
+}
+
+/** The variables as they are at one moment. Only those that somebody asks for are loaded. */
+export class Variables {
+  /** The variables that have been asked for. */
+  readonly resolved = new Map<string, Outcome<Choices>>()
+  private readonly resolving: string[] = []
+
+  constructor(
+    private readonly definitions: Variable[],
+    /** The labels that the user has chosen, by the variables' names. */
+    private readonly chosenLabels: Map<string, string>,
+    private readonly range: Range,
+    private readonly answerOf: AnswerOf,
+  ) {}
+
+  private definitionOf(name: string): Variable | undefined {
+    return this.definitions.find((definition) => definition.name === name)
+  }
+
+  /** The request for a query, once all the variables that it uses have values. */
+  request(query: CellQuery): Outcome<QueryRequest> {
+    const references = query.language ? [] : referencesIn(query.query)
+    const names = [...new Set(references.map(({ name }) => name))].filter(
+      (name) => this.definitionOf(name) || !hasParameterV(query.query),
+    )
+    const outcomes = names.map((name) => ({ name, outcome: this.choices(name) }))
+
+    const values: [string, string][] = []
+    for (const { name, outcome } of outcomes) {
+      if ('failure' in outcome) return outcome
+      if ('ready' in outcome) values.push([name, outcome.ready.chosen.value])
+    }
+
+    return values.length < names.length ? { isLoading: true } : { ready: requestFor(query, this.range, values) }
+  }
+
+  private choices(name: string): Outcome<Choices> {
+    const definition = this.definitionOf(name)
+    if (!definition) return { failure: `The variable “${name}” is not defined in this dashboard.` }
+    if (this.resolving.includes(name)) {
+      const circle = [...this.resolving.slice(this.resolving.indexOf(name)), name]
+      return { failure: `The variable “${name}” depends on itself: ${circle.join(' → ')}.` }
+    }
+
+    this.resolving.push(name)
+    const outcome = this.resolved.get(name) ?? this.withChosen(definition, this.allChoices(definition))
+    this.resolving.pop()
+
+    this.resolved.set(name, outcome)
+    return outcome
+  }
+
+  private withChosen({ name, selected }: Variable, outcome: Outcome<Choice[]>): Outcome<Choices> {
+    if (!('ready' in outcome)) return outcome
+
+    const all = outcome.ready
+    const labelled = (label: string | undefined): Choice | undefined => all.find((choice) => choice.label === label)
+    const chosen = labelled(this.chosenLabels.get(name)) ?? labelled(asList(selected).map(scalarText)[0]) ?? all[0]
+    return chosen ? { ready: { all, chosen } } : { failure: `The variable “${name}” has no values.` }
+  }
+
+  private allChoices(definition: Variable): Outcome<Choice[]> {
+    const { name, values } = definition
+    const type = asText(definition.type).toLowerCase()
+    if (type === 'constant') return { ready: asList(values).map(scalarText).map(asChoice) }
+    if (type === 'map') {
+      return { ready: Object.entries(asRecord(values)).map(([label, value]) => ({ label, value: scalarText(value) })) }
+    }
+
+    const isFlux = type === 'query' && ['', 'flux'].includes(asText(definition.language).toLowerCase())
+    if (!isFlux) return { failure: `The variable “${name}” is neither a list, a map nor a Flux query.` }
+    return this.queriedChoices(definition)
+  }
+
+  private queriedChoices({ name, query }: Variable): Outcome<Choice[]> {
+    const request = this.request({ query: asText(query) })
+    if (!('ready' in request)) return request
+
+    const answer = this.answerOf(request.ready)
+    if (!answer) return { isLoading: true }
+    if (answer.error) return { failure: `The variable “${name}” cannot be loaded: ${answer.error.message}` }
+    if (answer.isCut) return { failure: `The query of the variable “${name}” has too many rows. Add distinct() to it.` }
+    return { ready: choicesIn(answer) }
+  }
+}

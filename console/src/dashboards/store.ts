@@ -1,0 +1,72 @@
+/** The node's routes for dashboards. */
+import { json, request } from '../server/request'
+import { asRecords, type Dashboard, type Variable } from './document'
+
+const PATH = 'api/v2/dashboards'
+/** The most dashboards that the node lists at once. */
+const PAGE_SIZE = 100
+
+export interface ListedDashboard {
+  id: string
+  name: string
+  description?: string
+  cells: unknown[]
+  /** Why the stored point is no dashboard. */
+  damaged?: string
+}
+
+export interface ImportReport {
+  dashboards: { id: string; name: string; outcome: 'created' | 'unchanged' | 'beside' }[]
+  leftOut: { kind: string; name: string }[]
+}
+
+const pathOf = (id: string): string => `${PATH}/${encodeURIComponent(id)}`
+
+const jsonBody = (value: unknown): Blob => new Blob([JSON.stringify(value)], { type: 'application/json' })
+
+function wholeDashboard(answer: Dashboard & { damaged?: string }): Dashboard {
+  if (answer.damaged) throw new Error(`This dashboard is damaged: ${answer.damaged}`)
+
+  const variables = asRecords(answer.variables).filter(({ name }) => typeof name === 'string')
+  return { ...answer, charts: asRecords(answer.charts), variables: variables as unknown as Variable[] }
+}
+
+export async function listDashboards(signal?: AbortSignal): Promise<ListedDashboard[]> {
+  const all: ListedDashboard[] = []
+  for (;;) {
+    const parameters = { limit: String(PAGE_SIZE), offset: String(all.length) }
+    const { dashboards } = await json<{ dashboards: ListedDashboard[] }>(PATH, { parameters, signal })
+    all.push(...dashboards)
+    if (dashboards.length < PAGE_SIZE) return all.sort((a, b) => a.name.localeCompare(b.name))
+  }
+}
+
+export const loadDashboard = async (id: string, signal?: AbortSignal): Promise<Dashboard> =>
+  wholeDashboard(await json(pathOf(id), { signal }))
+
+export async function createDashboard({
+  name,
+  description,
+  charts,
+  variables,
+}: Omit<Dashboard, 'id' | 'revision'>): Promise<Dashboard> {
+  return wholeDashboard(await json(PATH, { method: 'POST', body: jsonBody({ name, description, charts, variables }) }))
+}
+
+/** Fails with status 409 if the node has another revision. */
+export const replaceDashboard = async (dashboard: Dashboard): Promise<Dashboard> =>
+  wholeDashboard(await json(pathOf(dashboard.id), { method: 'PUT', body: jsonBody(dashboard) }))
+
+export const deleteDashboard = (id: string): Promise<Response> => request(pathOf(id), { method: 'DELETE' })
+
+export const importDashboards = (file: Blob): Promise<ImportReport> =>
+  json(`${PATH}/import`, { method: 'POST', body: file })
+
+/** Saves the dashboard as a template, which `Import…` and `influx apply` read back. */
+export async function downloadTemplate({ id, name }: Pick<Dashboard, 'id' | 'name'>): Promise<void> {
+  const response = await request(`${pathOf(id)}/template`)
+  const url = URL.createObjectURL(await response.blob())
+
+  Object.assign(document.createElement('a'), { href: url, download: `${name}.json` }).click()
+  URL.revokeObjectURL(url)
+}

@@ -1,0 +1,61 @@
+/** The options of a chart's axes. */
+import { legendValue, valueLabels } from '../../chart/labels'
+import { asList, asNumber, asRecords, asText, type DashboardCell } from '../document'
+
+export interface AxisOptions {
+  label: string
+  prefix: string
+  suffix: string
+  /** The factor from one unit's prefix to the next, such as from k to M. */
+  factor?: number
+  min?: number
+  max?: number
+}
+
+const FACTORS = new Map([
+  ['10', 1000],
+  ['2', 1024],
+])
+const UNIT_PREFIXES = ['', 'k', 'M', 'G', 'T', 'P', 'E']
+const LEGEND_DIGITS = 4
+
+export function axisOptions(cell: DashboardCell, name: 'x' | 'y'): AxisOptions {
+  const axis = asRecords(cell.axes).find((axis) => axis.name === name) ?? {}
+  const [min, max] = asList(axis.domain).map(asNumber)
+  const isReversed = min !== undefined && max !== undefined && min >= max
+
+  return {
+    label: asText(axis.label),
+    prefix: asText(axis.prefix),
+    suffix: asText(axis.suffix),
+    factor: FACTORS.get(String(axis.base)),
+    ...(!isReversed && { min, max }),
+  }
+}
+
+/** The unit in which numbers of this size are shown. Templates complete a binary K with the suffix "iB". */
+function unitFor(size: number, factor: number | undefined): { unit: number; symbol: string } {
+  if (!factor) return { unit: 1, symbol: '' }
+
+  const power = UNIT_PREFIXES.filter((_, power) => power > 0 && size >= factor ** power).length
+  const symbol = UNIT_PREFIXES[power] ?? ''
+  return { unit: factor ** power, symbol: factor === 1024 ? symbol.toUpperCase() : symbol }
+}
+
+/** A suffix such as " B/s" keeps its space before the whole unit, as in "5 kB/s". */
+function withUnit(number: string, symbol: string, { prefix, suffix }: AxisOptions): string {
+  const joinsSymbol = /^ (i?B|bits?|bps|W|Wh|Hz|V|A|J)\b/.test(suffix)
+  return prefix + number + (joinsSymbol ? ` ${symbol}${suffix.slice(1)}` : symbol + suffix)
+}
+
+export function tickLabels(ticks: number[], step: number, options: AxisOptions): string[] {
+  const { unit, symbol } = unitFor(Math.max(...ticks.map(Math.abs)), options.factor)
+  const scaled = ticks.map((tick) => tick / unit)
+
+  return valueLabels(scaled, step / unit).map((label) => withUnit(label, label === '0' ? '' : symbol, options))
+}
+
+export function legendText(value: number, options: AxisOptions): string {
+  const { unit, symbol } = unitFor(Math.abs(value), options.factor)
+  return withUnit(legendValue(unit === 1 ? value : Number((value / unit).toPrecision(LEGEND_DIGITS))), symbol, options)
+}

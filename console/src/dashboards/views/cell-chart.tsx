@@ -1,0 +1,126 @@
+/** The console's chart, fitted into a cell and set up by the cell's options. */
+import type { JSX } from 'preact'
+import { useLayoutEffect, useMemo, useRef } from 'preact/hooks'
+import type uPlot from 'uplot'
+import { useMedia } from '../../chart/charts'
+import { drawPlot, type PlotSettings, rangeAround, type TimeAxis } from '../../chart/plot'
+import { counted } from '../../format'
+import type { Lines } from '../../result/lines'
+import { useShared } from '../../shared'
+import { zone as chosenZone } from '../../time/zone'
+import { asText, type DashboardCell } from '../document'
+import { type AxisOptions, axisOptions, legendText, tickLabels } from './axis'
+
+/** The legend's height in dashboards.css. A lower cell has no room for a legend. */
+const LEGEND_PX = 22
+const MIN_HEIGHT_WITH_LEGEND_PX = 110
+const TIME_AXIS_PX = 34
+const AXIS_LABEL_PX = 16
+const BINARY_STEPS = Array.from({ length: 100 }, (_, power) => 2 ** (power - 30))
+
+interface Props extends TimeAxis {
+  lines: Pick<Lines, 'times' | 'lines'>
+  cell: DashboardCell
+  isNear: boolean
+}
+
+/** Bars and stacks are measured from zero. */
+function valueRange({ min: fixedMin, max: fixedMax }: AxisOptions, includesZero: boolean): uPlot.Range.Function {
+  return (_, min: number | null, max: number | null) => {
+    const limits = [min, max, fixedMin, fixedMax, includesZero ? 0 : null].filter((limit) => typeof limit === 'number')
+    const [low, high] = limits.length > 0 ? rangeAround(Math.min(...limits), Math.max(...limits)) : [0, 1]
+    return [fixedMin ?? low, fixedMax ?? high]
+  }
+}
+
+function withLabel(axis: uPlot.Axis | undefined, { label }: AxisOptions): uPlot.Axis {
+  return { ...axis, ...(label && { label, labelSize: AXIS_LABEL_PX, labelFont: axis?.font }) }
+}
+
+/** A legend of one line shows the line under the pointer by scrolling to it. */
+function revealInLegend(plot: uPlot, index: number | null, { show }: uPlot.Series): void {
+  const legend = plot.root.querySelector<HTMLElement>('.u-legend')
+  if (!legend || index === null || show !== undefined || legend.matches(':hover')) return
+
+  legend.scrollTop = legend.querySelectorAll<HTMLElement>('.u-series')[index]?.offsetTop ?? 0
+}
+
+function adjust(options: uPlot.Options, cell: DashboardCell, includesZero: boolean, isNear: () => boolean): void {
+  const x = axisOptions(cell, 'x')
+  const y = axisOptions(cell, 'y')
+  const [timeAxis, valueAxis] = options.axes ?? []
+
+  options.axes = [
+    { ...withLabel(timeAxis, x), size: TIME_AXIS_PX, gap: 2, ticks: { ...timeAxis?.ticks, size: 4 } },
+    {
+      ...withLabel(valueAxis, y),
+      values: (_, ticks, __, ___, step) => tickLabels(ticks, step, y),
+      ...(y.factor === 1024 && { incrs: BINARY_STEPS }),
+    },
+  ]
+  options.scales = {
+    x: x.min !== undefined && x.max !== undefined ? { range: [x.min, x.max] } : (options.scales?.x ?? {}),
+    y: { range: valueRange(y, includesZero) },
+  }
+
+  // Only the cursor is shared. A selection would otherwise set the range once for each chart.
+  const filters = { pub: (type: string, plot: uPlot) => type === 'mousemove' && !plot.select.width, sub: isNear }
+  options.cursor = { ...options.cursor, y: false, sync: { key: 'dashboard', filters } }
+  options.hooks?.setSeries?.push(revealInLegend)
+}
+
+export function CellChart(props: Props): JSX.Element {
+  const { lines, cell, span, onReset } = props
+  const container = useRef<HTMLDivElement>(null)
+  const latest = useRef(props)
+  latest.current = props
+
+  const hiddenLines = useMemo(() => new Set<string>(), [])
+  const isDark = useMedia('(prefers-color-scheme: dark)')
+  const zone = useShared(chosenZone)
+  const optionsKey = JSON.stringify([cell.geom, cell.position, cell.shade, cell.axes])
+
+  useLayoutEffect(() => {
+    const element = container.current
+    if (!element) return undefined
+
+    const { cell } = latest.current
+    const plotHeight = (): number =>
+      element.clientHeight - (element.clientHeight >= MIN_HEIGHT_WITH_LEGEND_PX ? LEGEND_PX : 0)
+    const isStacked = cell.position === 'stacked' || cell.geom === 'stacked'
+    const hasBars = cell.geom === 'bar'
+    const valueAxis = axisOptions(cell, 'y')
+    const settings: PlotSettings = {
+      times: lines.times,
+      // The first line is the lowest of a stack, and the plot draws that one last.
+      lines: isStacked ? [...lines.lines].reverse() : lines.lines,
+      height: plotHeight(),
+      span,
+      zone,
+      isDark,
+      hiddenLines,
+      isStacked,
+      hasBars,
+      isStepped: asText(cell.geom).startsWith('step'),
+      isShaded: cell.shade === true,
+      valueText: (value) => legendText(value, valueAxis),
+      onRange: (from, to) => latest.current.onRange?.(from, to),
+      adjust: (options) => adjust(options, cell, hasBars || isStacked, () => latest.current.isNear),
+    }
+
+    const plot = drawPlot(element, settings)
+    const observer = new ResizeObserver(() => {
+      const size = { width: element.clientWidth, height: plotHeight() }
+      if (size.width !== plot.width || size.height !== plot.height) plot.setSize(size)
+    })
+    observer.observe(element)
+
+    return () => {
+      observer.disconnect()
+      plot.destroy()
+    }
+  }, [lines, span, zone, isDark, optionsKey])
+
+  const label = `${counted(lines.lines.length, 'line')} over time. Open the cell in Query for the values.`
+  return <div ref={container} class="cell-chart" role="img" aria-label={label} onDblClick={onReset} />
+}

@@ -1,0 +1,63 @@
+/** Puts the rows of all of a cell's series into one table, with the columns that the cell's options choose. */
+import { isNumber, isTime } from '../../result/lines'
+import { type Column, cellText, Table } from '../../result/table'
+import type { Cell } from '../../server/query'
+import { columnNames } from '../../sql/csv'
+import type { Zone } from '../../time/zone'
+import { asRecord, asRecords, asText, type DashboardCell } from '../document'
+import { decimalPlacesOf, numberText } from './numbers'
+
+class CellTable extends Table {
+  constructor(private readonly options: DashboardCell) {
+    // As in the result of SQL, the columns keep their order, and any of them may have times.
+    super('sql')
+  }
+
+  override text(row: number, column: Column, zone: Zone): string {
+    const cell = this.cell(row, column)
+    const isRounded = isNumber(cell) && decimalPlacesOf(this.options) !== undefined
+    return isRounded ? numberText(cell, this.options) : super.text(row, column, zone)
+  }
+}
+
+/** The columns that the options list come first. One that they list without `visible` is hidden. */
+function shownColumns(tables: Table[], cell: DashboardCell): { name: string; heading: string }[] {
+  const present = new Set(tables.flatMap(({ columns }) => columns.map(({ name }) => name)))
+  const options = new Map(asRecords(cell.fieldOptions).map((option) => [asText(option.fieldName), option]))
+
+  return [...new Set([...options.keys(), ...present])]
+    .filter((name) => present.has(name) && (!options.has(name) || options.get(name)?.visible === true))
+    .map((name) => ({ name, heading: asText(options.get(name)?.displayName) || name }))
+}
+
+function compare(a: Cell, b: Cell): number {
+  const key = (cell: Cell): number | bigint | string => {
+    if (isNumber(cell)) return cell
+    return isTime(cell) ? Date.parse(cell as string) : cellText(cell)
+  }
+
+  const [first, second] = [key(a), key(b)]
+  return Number(first > second) - Number(first < second)
+}
+
+export function cellTable(tables: Table[], cell: DashboardCell): Table {
+  const shown = shownColumns(tables, cell)
+  const sortBy = asText(asRecord(cell.tableOptions).sortBy)
+
+  const rows = tables.flatMap((table) => {
+    const columnNamed = (name: string): Column | undefined => table.columns.find((column) => column.name === name)
+    const columns = shown.map(({ name }) => columnNamed(name))
+    const sortColumn = columnNamed(sortBy)
+    const read = (row: number, column: Column | undefined): Cell => (column && table.cell(row, column)) ?? null
+
+    return Array.from({ length: table.size }, (_, row) => ({
+      sortKey: read(row, sortColumn),
+      values: columns.map((column) => read(row, column)),
+    }))
+  })
+  if (sortBy) rows.sort((a, b) => compare(a.sortKey, b.sortKey))
+
+  const joined = new CellTable(cell)
+  joined.add({ columns: columnNames(shown.map(({ heading }) => heading)), values: rows.map(({ values }) => values) })
+  return joined
+}

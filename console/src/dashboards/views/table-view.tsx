@@ -1,0 +1,23 @@
+import type { JSX } from 'preact'
+import { useMemo } from 'preact/hooks'
+import { Grid } from '../../parts/grid'
+import { isNumber } from '../../result/lines'
+import type { Table } from '../../result/table'
+import type { Cell } from '../../server/query'
+import { cellName, type DashboardCell } from '../document'
+import { cellTable } from './cell-table'
+import { reachedThreshold, thresholdsOf } from './numbers'
+import { coloured } from './single-value'
+
+export function TableView({ tables, cell }: { tables: Table[]; cell: DashboardCell }): JSX.Element {
+  const table = useMemo(() => cellTable(tables, cell), [tables, cell])
+  const thresholds = thresholdsOf(cell, 'text', 'background')
+
+  // Every table has a base colour, usually white. It means something only beside other thresholds.
+  const mark = (value: Cell | undefined, text: string): JSX.Element => {
+    const threshold = isNumber(value) && thresholds.length > 1 ? reachedThreshold(value, thresholds) : undefined
+    return <span {...coloured(threshold)}>{text}</span>
+  }
+
+  return <Grid table={table} size={table.size} label={`Rows of ${cellName(cell)}`} mark={mark} />
+}

@@ -1,0 +1,157 @@
+/** Shows the answers to a cell's queries as its kind asks, or says why that is not possible. */
+import type { ComponentChildren, JSX } from 'preact'
+import { useMemo, useState } from 'preact/hooks'
+import { BarChart } from '../../chart/bar-chart'
+import { isDrawable } from '../../chart/layout'
+import type { TimeAxis } from '../../chart/plot'
+import { count, counted } from '../../format'
+import { barsOf } from '../../result/bars'
+import { isNumber } from '../../result/lines'
+import { type Result, ROWS_MAX } from '../../result/run'
+import type { Table } from '../../result/table'
+import { asText, type DashboardCell, kindOf, queriesOf } from '../document'
+import type { Answer } from '../queries/request'
+import { CellChart } from './cell-chart'
+import { hasNumericX, queryPageLines, templateLines } from './cell-lines'
+import { Gauge } from './gauge'
+import { newestValue } from './newest-value'
+import { Note } from './note'
+import { SingleValue } from './single-value'
+import { TableView } from './table-view'
+
+export interface ViewProps extends Omit<TimeAxis, 'span'> {
+  cell: DashboardCell
+  /** This list must stay the same object for as long as its answers stay the same. */
+  answers: Answer[]
+  isNear: boolean
+}
+
+interface DataProps extends ViewProps {
+  results: Result[]
+  tables: Table[]
+  isCut: boolean
+}
+
+export function Message({ isError, children }: { isError?: boolean; children: ComponentChildren }): JSX.Element {
+  // A long message scrolls, which needs the keyboard focus.
+  const focus = { tabIndex: isError ? 0 : undefined }
+  return (
+    <div class={`cell-message ${isError ? 'bad' : 'faint'}`} {...focus}>
+      <p>{children}</p>
+    </div>
+  )
+}
+
+function Remark({ texts }: { texts: (string | false)[] }): JSX.Element | null {
+  const text = texts.filter(Boolean).join(' ')
+  return text ? (
+    <p class="note cell-remark" title={text}>
+      {text}
+    </p>
+  ) : null
+}
+
+const CUT_REMARK = `Only the first ${count(ROWS_MAX)} rows are shown.`
+
+function Empty({ cell }: { cell: DashboardCell }): JSX.Element {
+  const note = cell.noteOnEmpty === true ? asText(cell.note) : ''
+  return note ? <Note text={note} /> : <Message>No data</Message>
+}
+
+function Rows({ cell, tables, isCut }: DataProps): JSX.Element {
+  return (
+    <>
+      <TableView tables={tables} cell={cell} />
+      <Remark texts={[isCut && CUT_REMARK]} />
+    </>
+  )
+}
+
+/** Offers the rows of a cell that cannot be drawn. */
+function Undrawn({ reason, ...props }: DataProps & { reason: string }): JSX.Element {
+  const [showsRows, setShowsRows] = useState(false)
+  if (showsRows) return <Rows {...props} />
+
+  return (
+    <Message>
+      {reason}{' '}
+      <button type="button" onClick={() => setShowsRows(true)}>
+        Show the table
+      </button>
+    </Message>
+  )
+}
+
+function Value(props: DataProps): JSX.Element {
+  const { cell, tables, isCut } = props
+  const value = useMemo(() => newestValue(tables), [tables])
+
+  if (isCut) {
+    return (
+      <Message isError>
+        The query has more than {count(ROWS_MAX)} rows, so the newest value is not known. Choose a shorter time range.
+      </Message>
+    )
+  }
+  if (value === undefined) return <Empty cell={cell} />
+  if (kindOf(cell) !== 'Gauge') return <SingleValue value={value} cell={cell} />
+  return isNumber(value) ? <Gauge value={value} cell={cell} /> : <Undrawn {...props} reason="A gauge needs a number." />
+}
+
+function Chart(props: DataProps): JSX.Element {
+  const { cell, answers, results, tables, isCut, isNear, onRange, onReset } = props
+  const isFromQueryPage = queriesOf(cell).some(({ language }) => language)
+  const span = answers.find((answer) => answer.span)?.span
+
+  const { found, drawable, bars } = useMemo(() => {
+    const found = isFromQueryPage ? queryPageLines(results) : templateLines(results, cell)
+    const mayBeRanking = isFromQueryPage && tables.length === 1 && cell.ranking === true
+    return {
+      found,
+      drawable: found && { times: found.times, lines: found.lines.filter(isDrawable) },
+      bars: mayBeRanking && tables[0] ? barsOf(tables[0], false) : undefined,
+    }
+  }, [results, cell.xCol, cell.yCol, cell.ranking, isFromQueryPage])
+
+  if (bars) return <BarChart bars={bars} />
+  if (hasNumericX(results, cell)) return <Undrawn {...props} reason="Only charts over time are drawn." />
+  if (!found || !drawable) {
+    const hasValues = newestValue(tables) !== undefined
+    return hasValues ? <Undrawn {...props} reason="A chart needs times and numbers." /> : <Empty cell={cell} />
+  }
+
+  const undrawnCount = found.lines.length - drawable.lines.length
+  return (
+    <>
+      <CellChart lines={drawable} cell={cell} span={span} isNear={isNear} onRange={onRange} onReset={onReset} />
+      {kindOf(cell) === 'Single_Stat_Plus_Line' && !isCut && <Value {...props} />}
+      <Remark
+        texts={[
+          isCut && CUT_REMARK,
+          found.isCut && `Only the first ${counted(found.lines.length, 'line')} are drawn.`,
+          undrawnCount > 0 && `The chart omits ${counted(undrawnCount, 'line')} with values too large or too small.`,
+          found.mergedCount > 0 &&
+            `The chart omits ${counted(found.mergedCount, 'value')} at the same times as others.`,
+        ]}
+      />
+    </>
+  )
+}
+
+export function View(props: ViewProps): JSX.Element {
+  const { cell, answers } = props
+  const results = useMemo(() => answers.flatMap((answer) => answer.results), [answers])
+  const tables = useMemo(() => results.map(({ table }) => table), [results])
+  const data = { ...props, results, tables, isCut: answers.some(({ isCut }) => isCut) }
+
+  const error = answers.find((answer) => answer.error)?.error
+  if (error) return <Message isError>{error.message}</Message>
+  if (answers.length === 0) return <Message>This cell has no query.</Message>
+
+  const kind = kindOf(cell)
+  if (tables.every(({ size }) => size === 0)) return <Empty cell={cell} />
+  if (kind === 'Xy' || kind === 'Single_Stat_Plus_Line') return <Chart {...data} />
+  if (kind === 'Single_Stat' || kind === 'Gauge') return <Value {...data} />
+  if (kind === 'Table') return <Rows {...data} />
+  return <Undrawn {...data} reason={`Cells of the kind “${asText(cell.kind)}” are not drawn.`} />
+}

@@ -1,0 +1,168 @@
+// What the cells of a dashboard show, and which queries the page sends for them.
+import { deepEqual, equal, ok } from 'node:assert/strict'
+import { assertAccessible } from '../accessibility.mjs'
+import { button, queryRows, quote } from '../admin.mjs'
+import { go } from '../browser.mjs'
+import { call, cellOf, cellWith, inRows, reading, withDashboards } from '../dashboard-page.mjs'
+import { DB, eventually, nanoseconds, setting, tableRows, withExplorer, write } from '../exploring.mjs'
+import { HOSTILE } from '../node.mjs'
+
+const ago = (seconds) => nanoseconds(Date.now() - 1000 * seconds)
+
+/** Writes the points, stores the dashboard, and opens it. */
+const withOpenDashboard = (browser, node, lines, dashboard, test) =>
+  withDashboards(node, () =>
+    withExplorer(
+      browser,
+      node,
+      () => write(node, lines),
+      async (page) => {
+        const { id } = await call(node, 'POST', '', { name: HOSTILE, ...dashboard })
+        const open = () => go(page, 'dashboards', { id })
+        await test(page, open)
+      },
+    ),
+  )
+
+export function dashboard_draws_each_kind_of_cell_or_says_why_not_and_writes_nothing(browser, node) {
+  const lines = Array.from(
+    { length: 60 },
+    (_, at) => `m,room=${'ab'[at % 2]} v=${20.226 + (at % 7)} ${ago(30 + 50 * at)}`,
+  )
+  const note = `## Pump house\n\nSee [the plan](https://example.org/plan) &amp; [this](javascript:alert(1)). ![photo](https://example.org/a.png) ${HOSTILE}`
+  const limits = [
+    { type: 'min', hex: '#00ff00' },
+    { type: 'max', hex: '#ff0000', value: 50 },
+  ]
+  const charts = inRows([
+    cellWith('single_stat', 'now', reading('m'), {
+      decimalPlaces: 2,
+      suffix: ' °C',
+      colors: [{ type: 'text', hex: '#ffffff' }],
+    }),
+    cellWith('Gauge', 'dial', reading('m'), { decimalPlaces: 1, colors: limits }),
+    cellWith('Single_Stat_Plus_Line', 'both', reading('m'), { decimalPlaces: 0, prefix: 'ca. ' }),
+    cellWith('Xy', 'bars', reading('m', '|> aggregateWindow(every: 5m, fn: max)'), {
+      geom: 'bar',
+      position: 'stacked',
+    }),
+    cellWith('Table', 'rows', reading('m', '|> count() |> keep(columns: ["room", "_value"])')),
+    { kind: 'Markdown', note },
+    cellWith('Heatmap', 'heat', reading('m')),
+    cellWith(
+      'Table',
+      'writes',
+      reading('m', `|> set(key: "_measurement", value: "copy") |> to(bucket: ${JSON.stringify(DB)})`),
+    ),
+    cellWith('Xy', 'undefined', reading('m', '|> filter(fn: (r) => r.host == v.machine)')),
+  ])
+
+  return withOpenDashboard(browser, node, lines, { charts }, async (page, open) => {
+    await open()
+    const expected = {
+      now: '20.23 °C',
+      dial: '20.2',
+      both: 'ca. 20',
+      bars: 'room=b',
+      heat: '“Heatmap” are not drawn',
+      writes: 'read-only',
+      undefined: '“machine” is not defined',
+    }
+    for (const [name, text] of Object.entries(expected)) await cellOf(page, name).getByText(text).waitFor()
+
+    await eventually(
+      () => tableRows(page),
+      [
+        ['30', 'a'],
+        ['30', 'b'],
+      ],
+    )
+    await page.getByText(`See the plan & this. photo ${HOSTILE}`).waitFor()
+    const links = await page.locator('.markdown a').evaluateAll((links) => links.map(({ href }) => href))
+    deepEqual(links, ['https://example.org/plan', 'https://example.org/a.png'])
+    await assertAccessible(page, 'dashboard', { auditsPhone: true })
+
+    await button(cellOf(page, 'heat'), 'Show the table').click()
+    await cellOf(page, 'heat').getByRole('grid').waitFor()
+    deepEqual(await queryRows(node, `SELECT * FROM ${quote(DB)}.."copy"`), [])
+  })
+}
+
+export function dashboard_keeps_its_variables_and_a_dragged_range_in_the_address(browser, node) {
+  const lines = [`m,site=north,pump=p1 v=101 ${ago(60)}`, `m,site=south,pump=p"\${2} v=102 ${ago(60)}`]
+  const pumps = reading(
+    'm',
+    '|> filter(fn: (r) => r.site == v.site) |> keep(columns: ["pump"]) |> distinct(column: "pump")',
+  )
+  const variables = [
+    { name: 'pump', type: 'query', language: 'flux', query: pumps },
+    { name: 'site', type: 'map', values: { Hill: 'north', Valley: 'south' } },
+  ]
+  const window = '|> map(fn: (r) => ({r with _value: int(v: v.windowPeriod) / 1000000000}))'
+  const charts = inRows([
+    cellWith('Single_Stat', 'flow', reading('m', '|> filter(fn: (r) => r.pump == v.pump)')),
+    cellWith('Single_Stat', 'window', reading('m', window), { suffix: ' s' }),
+    cellWith('Xy', 'chart', reading('m')),
+  ])
+
+  return withOpenDashboard(browser, node, lines, { charts, variables }, async (page, open) => {
+    await open()
+    await cellOf(page, 'flow').getByText('101').waitFor()
+    await cellOf(page, 'window').getByText('10 s').waitFor()
+
+    await setting(page, 'site').selectOption('Valley')
+    await setting(page, 'Time range').selectOption('24h')
+    await page.reload()
+    await cellOf(page, 'flow').getByText('102').waitFor()
+    await cellOf(page, 'window').getByText('240 s').waitFor()
+
+    const plot = cellOf(page, 'chart').locator('.u-over')
+    const { x, y, width } = await plot.boundingBox()
+    await page.mouse.move(x + 0.2 * width, y + 10)
+    await page.mouse.down()
+    await page.mouse.move(x + 0.6 * width, y + 10, { steps: 4 })
+    await page.mouse.up()
+    await cellOf(page, 'window').getByText('No data').waitFor()
+    ok(/range=\d+-\d+/.test(page.url()))
+
+    await page.goBack()
+    await button(page, 'Menu of flow').click()
+    await page.getByRole('link', { name: 'Open in Query' }).click()
+    await eventually(async () => (await tableRows(page)).map((row) => row.includes('102')), [true])
+  })
+}
+
+export function long_dashboard_loads_four_near_cells_at_once_and_cancels_them_for_a_new_range(browser, node) {
+  const cells = Array.from({ length: 30 }, (_, at) => cellWith('Single_Stat', `cell ${at}`, `${reading('m')} // ${at}`))
+
+  return withOpenDashboard(browser, node, [`m v=7 ${ago(60)}`], { charts: inRows(cells, 4) }, async (page, open) => {
+    const requests = []
+    let cancelledCount = 0
+    let isHeld = true
+    page.on('requestfailed', () => cancelledCount++)
+    await page.route('**/api/v2/query?*', (route) => {
+      requests.push(route.request())
+      return isHeld ? undefined : route.continue()
+    })
+
+    await open()
+    await eventually(() => requests.length, 4)
+    await setting(page, 'Time range').selectOption('6h')
+    await eventually(() => [requests.length, cancelledCount], [8, 4])
+
+    isHeld = false
+    await setting(page, 'Time range').selectOption('24h')
+    await cellOf(page, 'cell 8').getByText('7', { exact: true }).waitFor()
+    const hasAskedForLast = () => requests.some((request) => request.postData()?.includes('// 29'))
+    equal(hasAskedForLast(), false)
+
+    await cellOf(page, 'cell 29').scrollIntoViewIfNeeded()
+    await cellOf(page, 'cell 29').getByText('7', { exact: true }).waitFor()
+    ok(requests.every((request) => request.url().endsWith('read_only=true')))
+
+    await write(node, [`m v=8 ${ago(30)}`])
+    await setting(page, 'Refresh').selectOption('1')
+    await cellOf(page, 'cell 0').scrollIntoViewIfNeeded()
+    await cellOf(page, 'cell 0').getByText('8', { exact: true }).waitFor()
+  })
+}

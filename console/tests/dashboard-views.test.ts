@@ -1,0 +1,156 @@
+import { deepEqual, equal } from 'node:assert/strict'
+import { test } from 'node:test'
+import { stacked } from '../src/chart/layout'
+import { axisOptions, legendText, tickLabels } from '../src/dashboards/views/axis'
+import { templateLines } from '../src/dashboards/views/cell-lines'
+import { cellTable } from '../src/dashboards/views/cell-table'
+import { newestValue } from '../src/dashboards/views/newest-value'
+import { reachedThreshold, thresholdsOf, valueText } from '../src/dashboards/views/numbers'
+import { Table } from '../src/result/table'
+import type { Series } from '../src/server/query'
+import { randomSource } from './random.mjs'
+
+const at = (second: number) => new Date(second * 1000).toISOString()
+
+function tableOf(...series: Series[]): Table {
+  const table = new Table('flux')
+  for (const one of series) table.add(one)
+  return table
+}
+
+const resultOf = (...series: Series[]) => ({ name: '_result', table: tableOf(...series), messages: [] })
+
+test('the single value is the newest one of all random tables, whatever the order of their rows', () => {
+  const { below, pick } = randomSource()
+  for (let round = 0; round < 200; round++) {
+    const points = Array.from({ length: 1 + below(12) }, (_, index) => ({
+      nanosecond: 1000 * below(1_000_000) + index,
+      value: pick([null, 0, below(100)]),
+      table: below(2),
+      series: below(3),
+    }))
+    const tables = [0, 1].map((table) =>
+      tableOf(
+        ...points
+          .filter((point) => point.table === table)
+          .map(({ nanosecond, value, series }) => ({
+            tags: { series: String(series) },
+            columns: ['_time', '_value'],
+            values: [
+              [
+                `2026-01-01T00:00:00.${String(nanosecond)
+                  .padStart(9, '0')
+                  .replace(/(?<=.)0+$/, '')}Z`,
+                value,
+              ],
+            ],
+          })),
+      ),
+    )
+
+    const newest = points.filter(({ value }) => value !== null).sort((a, b) => b.nanosecond - a.nanosecond)[0]
+    equal(newestValue(tables), newest?.value)
+  }
+})
+
+test('a single value without a time is the last row, and without _value the column of numbers', () => {
+  equal(newestValue([tableOf({ columns: ['_value'], values: [[1], [2], [null]] })]), 2)
+  equal(
+    newestValue([
+      tableOf({
+        columns: ['_time', 'room', 'warm'],
+        values: [
+          [at(2), 'a', 5],
+          [at(1), 'a', 6],
+        ],
+      }),
+    ]),
+    5,
+  )
+  equal(newestValue([tableOf({ columns: ['_time', 'n', '_value'], values: [[at(1), 3, 'ajar']] })]), 'ajar')
+})
+
+test('a value has the cell’s decimal places, prefix and suffix, and the colour of the threshold that it has reached', () => {
+  const colors = [
+    { type: 'text', hex: '#00f' },
+    { type: 'text', hex: '#f00', value: 80 },
+    { type: 'background', hex: 'url(x)', value: 50 },
+    { type: 'scale', hex: '#0f0' },
+  ]
+  const cell = { decimalPlaces: 1, prefix: '~', suffix: ' W', colors }
+  const colourOf = (value: number | string) => reachedThreshold(value, thresholdsOf(cell, 'text', 'background'))?.colour
+
+  deepEqual(
+    [1234.56, -0.01, 2n ** 60n, 'on'].map((value) => valueText(value, cell)),
+    ['~1,234.6 W', '~0.0 W', '~1,152,921,504,606,846,976.0 W', '~on W'],
+  )
+  equal(valueText(0.125, { decimalPlaces: 1, enforceDecimals: false }), '0.125')
+  deepEqual([-5, 49, 50, 80, 'on'].map(colourOf), ['#00f', '#00f', 'var(--accent)', '#f00', '#00f'])
+})
+
+test('a table has the rows of all series, with the columns that its options rename, hide and sort by', () => {
+  const tables = [
+    tableOf({ columns: ['_time', '_value', 'host'], values: [[at(1), 7.25, 'a']] }),
+    tableOf({ columns: ['_value', 'rack'], values: [[3, 'r']] }),
+  ]
+  const fieldOptions = [
+    { fieldName: 'host', displayName: 'Machine', visible: true },
+    { fieldName: '_time' },
+    { fieldName: 'gone', visible: true },
+  ]
+  const table = cellTable(tables, { fieldOptions, decimalPlaces: 1, tableOptions: { sortBy: '_value' } })
+
+  deepEqual(
+    table.columns.map(({ name }) => name),
+    ['Machine', '_value', 'rack'],
+  )
+  deepEqual(
+    [0, 1].map((row) => table.columns.map((column) => table.text(row, column, 'utc'))),
+    [
+      ['', '3.0', 'r'],
+      ['a', '7.3', ''],
+    ],
+  )
+})
+
+test('a chart takes the columns that its cell names, and names its lines by what tells them apart', () => {
+  const series = (host: string, low: number): Series => ({
+    name: 'cpu usage',
+    tags: { host, region: 'eu' },
+    columns: ['_time', '_stop', '_value', 'low'],
+    values: [[at(1), at(9), 5, low]],
+  })
+  const lines = templateLines([resultOf(series('a', 1)), resultOf(series('b', 2))], { xCol: '_stop', yCol: 'low' })
+
+  deepEqual([...(lines?.times ?? [])], [9000])
+  deepEqual(
+    lines?.lines.map(({ label, values }) => [label, values]),
+    [
+      ['host=a', [1]],
+      ['host=b', [2]],
+    ],
+  )
+
+  const many = templateLines([resultOf(...Array.from({ length: 51 }, (_, host) => series(String(host), 0)))], {})
+  deepEqual([many?.lines.length, many?.isCut, many?.lines[0]?.values], [50, true, [5]])
+})
+
+test('a stack adds up the lines that are switched on', () => {
+  const lines = [
+    { label: 'top', values: [1, 1, null] },
+    { label: 'off', values: [10, 10, 10] },
+    { label: 'bottom', values: [100, undefined, 100] },
+  ]
+
+  deepEqual(stacked(lines, new Set(['off']))[0], [101, 1, null])
+})
+
+test('an axis has its prefix, its suffix and the units of its base', () => {
+  const axis = (options: object) => axisOptions({ axes: [{ name: 'y', ...options }] }, 'y')
+
+  deepEqual(tickLabels([0, 2 ** 20, 2 ** 21], 2 ** 20, axis({ base: '2', suffix: 'iB' })), ['0iB', '1MiB', '2MiB'])
+  deepEqual(tickLabels([500, 1000], 500, axis({ base: 10, suffix: ' W' })), ['0.5 kW', '1 kW'])
+  deepEqual(tickLabels([500, 1000], 500, axis({ prefix: '$' })), ['$500', '$1,000'])
+  equal(legendText(1536, axis({ base: '2', suffix: 'B' })), '1.5KB')
+  deepEqual([axis({ domain: [0, 100] }).max, axis({ domain: [5, 5] }).max], [100, undefined])
+})
