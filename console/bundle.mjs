@@ -67,8 +67,8 @@ async function bundleDashboards(pageInputs) {
     entryPoints: ['src/dashboards/main.ts'],
     format: 'cjs',
     // src/dashboards/load.tsx puts these two on the element that runs the script.
-    banner: { js: '(({ require, module }) => {' },
-    footer: { js: '})(document.currentScript)' },
+    banner: { js: '((require, module) => {' },
+    footer: { js: '})(document.currentScript.require, document.currentScript.module)' },
     plugins: [{ name: 'borrow', setup: borrow }],
   })
   return { script: text('.js'), borrowed: [...borrowed].sort() }
