@@ -50,8 +50,21 @@ const MIN_SEGMENT_PX = 4
 /** The share of the value axis that stays free at each end, as uPlot has it by default. */
 const VALUE_MARGIN = 0.1
 const SHADE_OPACITY = 0.14
-/** The share of its interval that a bar fills, and its greatest width in pixels. */
-const BAR_SIZE: [number, number] = [0.8, 60]
+/** The share of the usual distance between points that a bar fills. */
+const BAR_SHARE = 0.8
+
+/** uPlot would fit all bars to the shortest distance, which is often that of the last, unfinished window. */
+function barPaths(times: Float64Array): uPlot.Series.PathBuilder | undefined {
+  const distances = times.slice(1).map((time, previous) => time - (times[previous] ?? time))
+  const usual = distances.sort()[distances.length >> 1]
+  if (usual === undefined) return uPlot.paths.bars?.({ size: [BAR_SHARE, TIME_LABEL_PX] })
+
+  const width = BAR_SHARE * usual
+  const starts = Array.from(times, (time) => time - width / 2)
+  return uPlot.paths.bars?.({
+    disp: { x0: { unit: 1, values: () => starts }, size: { unit: 1, values: () => [width] } },
+  })
+}
 
 function lineSeries(
   { times, isDark, hiddenLines, isStepped, hasBars, isShaded, isStacked, valueText = legendValue }: PlotSettings,
@@ -76,8 +89,7 @@ function lineSeries(
     },
   }
   if (hasBars) {
-    const paths = uPlot.paths.bars?.({ size: BAR_SIZE })
-    return { ...common, paths, width: 0, fill: colour(isStacked ? 1 : 0.7), points: { show: false } }
+    return { ...common, paths: barPaths(times), width: 0, fill: colour(isStacked ? 1 : 0.7), points: { show: false } }
   }
 
   return {

@@ -3,18 +3,20 @@ import type { JSX } from 'preact'
 import { useLayoutEffect, useMemo, useRef } from 'preact/hooks'
 import type uPlot from 'uplot'
 import { useMedia } from '../../chart/charts'
+import { timeLabels } from '../../chart/labels'
 import { drawPlot, type PlotSettings, rangeAround, type TimeAxis } from '../../chart/plot'
 import { counted } from '../../format'
 import type { Lines } from '../../result/lines'
 import { useShared } from '../../shared'
-import { zone as chosenZone } from '../../time/zone'
+import { zone as chosenZone, type Zone } from '../../time/zone'
 import { asText, type DashboardCell } from '../document'
 import { type AxisOptions, axisOptions, legendText, tickLabels } from './axis'
 
 /** The legend's height in dashboards.css. A lower cell has no room for a legend. */
 const LEGEND_PX = 22
 const MIN_HEIGHT_WITH_LEGEND_PX = 110
-const TIME_AXIS_PX = 34
+const TIME_AXIS_PX = 22
+const PADDING_PX: uPlot.Padding = [8, 16, 0, 0]
 const AXIS_LABEL_PX = 16
 const BINARY_STEPS = Array.from({ length: 100 }, (_, power) => 2 ** (power - 30))
 
@@ -37,6 +39,14 @@ function withLabel(axis: uPlot.Axis | undefined, { label }: AxisOptions): uPlot.
   return { ...axis, ...(label && { label, labelSize: AXIS_LABEL_PX, labelFont: axis?.font }) }
 }
 
+/** A cell has room for one line of labels, so a day's first tick shows its date instead of its time. */
+function oneLineLabels(ticks: number[], stepMs: number, zone: Zone): string[] {
+  return timeLabels(ticks, stepMs, zone).map((label) => {
+    const [clock = '', date = clock] = label.split('\n')
+    return /^[0:.]+$/.test(clock) ? date : clock
+  })
+}
+
 /** A legend of one line shows the line under the pointer by scrolling to it. */
 function revealInLegend(plot: uPlot, index: number | null, { show }: uPlot.Series): void {
   const legend = plot.root.querySelector<HTMLElement>('.u-legend')
@@ -51,13 +61,20 @@ function adjust(options: uPlot.Options, cell: DashboardCell, includesZero: boole
   const [timeAxis, valueAxis] = options.axes ?? []
 
   options.axes = [
-    { ...withLabel(timeAxis, x), size: TIME_AXIS_PX, gap: 2, ticks: { ...timeAxis?.ticks, size: 4 } },
+    {
+      ...withLabel(timeAxis, x),
+      size: TIME_AXIS_PX,
+      gap: 2,
+      ticks: { ...timeAxis?.ticks, size: 4 },
+      values: (_, ticks, __, ___, step) => oneLineLabels(ticks, step, chosenZone.value),
+    },
     {
       ...withLabel(valueAxis, y),
       values: (_, ticks, __, ___, step) => tickLabels(ticks, step, y),
       ...(y.factor === 1024 && { incrs: BINARY_STEPS }),
     },
   ]
+  options.padding = PADDING_PX
   options.scales = {
     x: x.min !== undefined && x.max !== undefined ? { range: [x.min, x.max] } : (options.scales?.x ?? {}),
     y: { range: valueRange(y, includesZero) },

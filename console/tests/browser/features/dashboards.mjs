@@ -80,6 +80,8 @@ export function dashboard_draws_each_kind_of_cell_or_says_why_not_and_writes_not
     await page.getByText(`See the plan & this. photo ${HOSTILE}`).waitFor()
     const links = await page.locator('.markdown a').evaluateAll((links) => links.map(({ href }) => href))
     deepEqual(links, ['https://example.org/plan', 'https://example.org/a.png'])
+    // A chart under the pointer fades all its lines but one.
+    await page.mouse.move(0, 0)
     await assertAccessible(page, 'dashboard', { auditsPhone: true })
 
     await button(cellOf(page, 'heat'), 'Show the table').click()
