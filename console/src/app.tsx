@@ -26,7 +26,7 @@ export function App() {
       </a>
       <Navigation current={id} />
       <main id="main" tabIndex={-1}>
-        <OpenToAll />
+        {id !== 'overview' && <OpenToAll />}
         <Health />
         <PageGuard title={title} requirement={requirement}>
           {h(component, { key: id, parameters })}

@@ -58,7 +58,8 @@ test('a policy change warns exactly when it shortens the duration', () => {
 })
 
 test('unusable names are refused', () => {
-  for (const name of ['', ' ', '..', 'a/b', 'a\\b', 'a\tb']) ok('problem' in planDatabase(name, 'INF'), name)
+  for (const name of ['', ' ', '..', 'a/b', 'a\\b', 'a\tb'])
+    ok('problem' in planDatabase(name, 'INF', async () => {}), name)
   ok('problem' in planUser('a:b', { password: 'x', repeated: 'x' }, false))
 })
 
@@ -90,7 +91,7 @@ test('the last admin stays while authentication is on', () => {
 
 test('a name may not start or end with a space', () => {
   for (const name of [' a', 'a ', 'a\u00a0']) {
-    ok('problem' in planDatabase(name, 'INF'))
+    ok('problem' in planDatabase(name, 'INF', async () => {}))
     ok('problem' in planUser(name, { password: 'x', repeated: 'x' }, false))
   }
 })

@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process'
 import { test } from 'node:test'
 import { chartScope } from '../src/correction/chart-scope'
 import { correctCommand, refusedDelete } from '../src/correction/command'
-import { outcomeText } from '../src/correction/outcomes'
+import { outcomeText, removalLead } from '../src/correction/outcomes'
 import { changedReadings, nanosecondsOf, type Reading, sorted, stepOf, timeText } from '../src/correction/readings'
 import type { QuerySpec } from '../src/explorer/query-spec'
 import { type Selection, withSelection } from '../src/explorer/selection'
@@ -147,4 +147,18 @@ test('a shell passes random names and statements to the command unchanged', () =
     const words = execFileSync('sh', ['-c', script], { encoding: 'utf8' }).split('\0').slice(0, -1)
     deepEqual(words, ['correct', ...(db.startsWith('-') ? [`--db=${db}`] : ['--db', db]), statement])
   }
+})
+
+test('the text before a removal names the readings and their sensor, and only the consequences that apply', () => {
+  const series = { measurement: 'air', tags: { room: 'hall' } }
+  const readings = [1n, 2n].map((time) => ({ series, field: 'v', time, content: '85' }))
+  const table = { measurement: 'air', mayHaveRollUps: false, hasRaisedFormat: true }
+  const plain =
+    'This removes only 2 readings of “air” (room=hall) from the database “home”. Until you reload the page, you can undo that.'
+
+  equal(removalLead(table, readings, '“home”'), plain)
+  equal(
+    removalLead({ ...table, mayHaveRollUps: true }, readings, '“home”'),
+    `${plain} Roll-ups that were already computed do not change.`,
+  )
 })

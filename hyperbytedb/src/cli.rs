@@ -4,6 +4,7 @@
 mod aliases;
 mod config_source;
 mod defaults;
+mod help;
 mod serve;
 
 use std::path::{Path, PathBuf};
@@ -33,17 +34,13 @@ use self::aliases::InfluxProgram;
 use self::serve::{serve, serve_from_environment};
 use crate::app::{influxdb_volume, preflight};
 
-const MAIN_HELP: &str = "`hyperbytedb influx` and `hyperbytedb influxd` accept the command lines of InfluxDB's programs.\n\n\
-    The manual begins with docs/README.md. The packages and the full image have it in /usr/share/doc/hyperbytedb, and the \
-    tarball and the repository in their top directory.";
-
 const SERVE_HELP: &str = "The port and the directories are settings, not flags. Put them in the file of --config, or set \
     HYPERBYTEDB__SERVER__PORT (default: 8086) and HYPERBYTEDB__STORAGE__DATA_DIR, HYPERBYTEDB__STORAGE__WAL_DIR and \
     HYPERBYTEDB__STORAGE__META_DIR (default: below ./data).";
 
 /// A time-series database that replaces InfluxDB 1.x and 2.x, and answers InfluxQL, Flux and SQL.
 #[derive(Debug, Parser)]
-#[command(name = "hyperbytedb", version, after_help = MAIN_HELP)]
+#[command(name = "hyperbytedb", version)]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
@@ -133,7 +130,7 @@ enum ConfigCommand {
 
 /// Parses the arguments, and completes them with [`defaults`].
 fn parse() -> Result<Arguments, CommandError> {
-    let matches = Arguments::command().try_get_matches();
+    let matches = help::with_grouped_help(Arguments::command()).try_get_matches();
     let matches = matches.unwrap_or_else(|error| exit_with(&redact_secrets(error)));
     check_restore_target(&matches).unwrap_or_else(|error| error.exit());
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
@@ -254,7 +251,10 @@ fn run_subcommand() -> ExitCode {
             return manual::print_completions(*shell, Arguments::command());
         }
         Some(Command::Man { directory }) => {
-            return manual::write_man_pages(directory, Arguments::command());
+            return manual::write_man_pages(
+                directory,
+                Arguments::command().after_help(help::NOTES),
+            );
         }
         Some(Command::Cluster(command)) => {
             return report_outcome(cluster::run(command));

@@ -25,6 +25,7 @@ mod v3;
 
 pub use admin::backup::ActiveBackups;
 pub use admin::compaction::CompactionQueue;
+pub use admin::precautions::Precautions;
 pub use clickhouse::{ClickHouseBackends, ClickHouseService, ClickHouseSwitch};
 pub use common::client::ClientKind;
 pub use common::compress::{COMPRESSION_LEVEL, MIN_COMPRESSED_BYTES};

@@ -27,14 +27,22 @@ function nameProblem(name: string): string | undefined {
     : blankNameProblem(name)
 }
 
-export function planDatabase(name: string, duration: string): Plan {
+export function planDatabase(
+  name: string,
+  duration: string,
+  create: (name: string, durationMs: number) => Promise<void>,
+): Plan {
   const problem = nameProblem(name)
   if (problem) return { problem }
+
   const parsed = parseDuration(duration)
   if ('problem' in parsed) return parsed
-  const options = parsed.ms ? ` WITH DURATION ${durationLiteral(parsed.ms)}` : ''
-  return { statement: `CREATE DATABASE ${identifier(name)}${options}` }
+
+  return { statement: describeNewDatabase(name, parsed.ms), send: () => create(name, parsed.ms) }
 }
+
+export const describeNewDatabase = (name: string, durationMs: number): string =>
+  `Create the database “${name}”, which keeps its points ${durationMs ? `for ${describeDuration(durationMs)}` : 'forever'}.`
 
 const policyClause = (database: string, name: string): string =>
   `RETENTION POLICY ${identifier(name)} ON ${identifier(database)}`

@@ -8,7 +8,7 @@ export function legendName(label: string): HTMLElement {
   const part = (text: string[]): HTMLElement =>
     Object.assign(document.createElement('span'), { textContent: text.join('') })
 
-  const name = Object.assign(document.createElement('span'), { className: 'u-label legend-name', title: label })
+  const name = Object.assign(document.createElement('span'), { className: 'legend-name', title: label })
   name.append(part(characters.slice(0, split)), part(characters.slice(split)))
   return name
 }

@@ -42,7 +42,7 @@ export interface PlotSettings extends TimeAxis {
 const HUES = [255, 30, 150, 320, 85, 200, 0, 120, 285, 60]
 /** Room for a date and a margin. */
 const TIME_LABEL_PX = 90
-const CHARACTER_PX = 6.5
+export const CHARACTER_PX = 6.5
 /** A shorter drag is a click. */
 const MIN_DRAG_PX = 4
 /** A shorter part of a line would be hard to see, so it gets a dot. */

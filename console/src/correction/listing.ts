@@ -1,9 +1,12 @@
 /** Finds the bucket behind a chart, and lists its raw readings. */
 import { splitBucket } from '../alerts/script'
 import { identifier, source } from '../influxql/quote'
+import { databaseLabel } from '../names'
 import { type Bucket, describeDatabase, lookUp, type TableDescription } from '../server/correction'
+import { continuousQueries } from '../server/continuous'
 import { type Cell, rows } from '../server/query'
 import { json } from '../server/request'
+import { tasksWithScripts } from '../server/tasks'
 import type { ChartScope } from './chart-scope'
 import { nanosecondsOf, type Order, type Place, READINGS_MAX, type Reading, sorted, stepOf } from './readings'
 
@@ -13,6 +16,7 @@ export interface ChartTable extends TableDescription {
   /** The policy under which InfluxQL finds this bucket, in the chart's database. */
   queriedPolicy: string
   hasRaisedFormat: boolean
+  mayHaveRollUps: boolean
 }
 
 /** An empty policy stands for the default one. */
@@ -24,13 +28,13 @@ interface Mapping {
   bucketID: string
 }
 
-export const bucketText = ({ database, policy }: Names): string => `“${database}${policy && `/${policy}`}”`
+export const bucketText = (names: Names): string => `“${databaseLabel(names)}”`
 
 /** The node also lists a bucket's own names as a mapping, unless another mapping hides them. */
 async function findMapping(names: Names, signal: AbortSignal): Promise<Mapping> {
   const { content } = await json<{ content: Mapping[] }>('api/v2/dbrps', { parameters: { db: names.database }, signal })
   const found = content.find((mapping) => (names.policy ? mapping.retention_policy === names.policy : mapping.default))
-  if (!found) throw new Error(`There is no bucket ${bucketText(names)}.`)
+  if (!found) throw new Error(`There is no database ${bucketText(names)}.`)
   return found
 }
 
@@ -50,13 +54,28 @@ export async function findTable(scope: ChartScope, signal: AbortSignal): Promise
 
   const policy = policies.find(({ name, is_default }) => (names.policy ? name === names.policy : is_default))
   const table = policy?.tables.find(({ measurement }) => measurement === scope.measurement)
-  if (!policy || !table) throw new Error(`The bucket ${bucketText(names)} has no measurement “${scope.measurement}”.`)
+  if (!policy || !table) throw new Error(`The database ${bucketText(names)} has no measurement “${scope.measurement}”.`)
 
   const bucket = { database: names.database, policy: policy.name, policyId: policy.id }
   if (!chartMapping) await checkNotHidden(bucket, policy.is_default, signal)
 
   const queriedPolicy = chartMapping?.retention_policy ?? policy.name
-  return { ...table, bucket, queriedPolicy, hasRaisedFormat: has_raised_format }
+  const mayHaveRollUps = await mayBeRolledUp(bucket.database, signal)
+  return { ...table, bucket, queriedPolicy, hasRaisedFormat: has_raised_format, mayHaveRollUps }
+}
+
+/** Whether a continuous query or a task that writes may read the database. If that is not known, one may. */
+async function mayBeRolledUp(database: string, signal: AbortSignal): Promise<boolean> {
+  try {
+    const [queries, tasks] = await Promise.all([continuousQueries('', false, signal), tasksWithScripts(signal)])
+    const scripts = tasks.map(({ flux }) => flux).filter((flux) => /\b(to|wideTo)\s*\(/.test(flux))
+    return (
+      queries.some((query) => query.database === database || query.text.includes(database)) ||
+      scripts.some((flux) => flux.includes(database) || flux.includes('bucketID'))
+    )
+  } catch {
+    return true
+  }
 }
 
 /** The list comes from InfluxQL, which must reach the same bucket as a chart in SQL or Flux. */
@@ -66,7 +85,7 @@ async function checkNotHidden(bucket: Names, isDefault: boolean, signal: AbortSi
   if (reached.database === bucket.database && isSamePolicy) return
 
   throw new Error(
-    `The console cannot list the readings of ${bucketText(bucket)}, because a mapping leads that name to the bucket ` +
+    `The console cannot list the readings of ${bucketText(bucket)}, because a mapping leads that name to ` +
       `${bucketText(reached)}. Use the command “hyperbytedb correct”, which ignores mappings.`,
   )
 }

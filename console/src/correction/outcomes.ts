@@ -1,5 +1,7 @@
-/** What has become of a removal or of its undo, in words. */
+/** What a removal will do, and what has become of it or of its undo, in words. */
 import { counted } from '../format'
+import type { ChartTable } from './listing'
+import { type Reading, tagsText } from './readings'
 
 export interface Counts {
   changed: number
@@ -21,4 +23,24 @@ export function outcomeText(verb: 'Removed' | 'Restored', counts: Counts, subjec
     .filter(([count]) => count > 0)
     .map(([count, reason]) => `Skipped ${counted(count, 'reading')} that ${reason}.`)
   return [`${verb} ${counted(counts.changed, 'reading')} of ${subject}.`, ...notes].join(' ')
+}
+
+/** Says what goes and how it comes back, and then only those consequences that apply. */
+export function removalLead(
+  table: Pick<ChartTable, 'measurement' | 'mayHaveRollUps' | 'hasRaisedFormat'>,
+  readings: Reading[],
+  database: string,
+): string {
+  const sensors = [...new Set(readings.map(({ series }) => tagsText(series)))]
+  const which = sensors.length > 1 ? `${sensors.length} series` : sensors[0]
+  const subject = `“${table.measurement}”${which ? ` (${which})` : ''}`
+
+  return [
+    `This removes only ${counted(readings.length, 'reading')} of ${subject} from the database ${database}.`,
+    'Until you reload the page, you can undo that.',
+    table.mayHaveRollUps && 'Roll-ups that were already computed do not change.',
+    !table.hasRaisedFormat && 'After its first removal, the node cannot go back to a release that lacks this feature.',
+  ]
+    .filter(Boolean)
+    .join(' ')
 }

@@ -55,7 +55,7 @@ function Picker({ scope, table, onChange, onClose }: Props & { table: ChartTable
   return (
     <div class="picker">
       <p>
-        These are the raw readings of “{table.measurement}” in the bucket {bucketText(table.bucket)}, for the chart’s
+        These are the raw readings of “{table.measurement}” in the database {bucketText(table.bucket)}, for the chart’s
         range and series. To list others, zoom into the chart first.
       </p>
       {scope.leftOut.length > 0 && (

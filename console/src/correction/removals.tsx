@@ -7,13 +7,11 @@ import { Problem } from '../parts/problem'
 import { useShared } from '../shared'
 import { zone } from '../time/zone'
 import { bucketText, type ChartTable } from './listing'
+import { removalLead } from './outcomes'
 import { type Reading, readingText } from './readings'
 import { Removal } from './removal'
 
 const removals = draftOf<Removal[]>('removals')
-
-const ROLLBACK_WARNING =
-  'The first removal raises the format of the node’s catalog. Even after an undo, you cannot roll back to a version without corrections.'
 
 /** The step runs after the dialog has closed, so that closing it cannot hide the outcome. */
 function confirm(action: string, lead: string, readings: Reading[]): Promise<boolean> {
@@ -23,12 +21,7 @@ function confirm(action: string, lead: string, readings: Reading[]): Promise<boo
 
 /** Shows what would be removed, and starts the removal if the user agrees. Returns whether it has started. */
 export async function askToRemove(table: ChartTable, readings: Reading[], onChange: () => void): Promise<boolean> {
-  const lead = [
-    `This removes the following from the bucket ${bucketText(table.bucket)}.`,
-    'Other fields of the same points stay, and so do roll-ups that were computed from them.',
-    ...(table.hasRaisedFormat ? [] : [ROLLBACK_WARNING]),
-  ]
-  if (!(await confirm('Remove', lead.join(' '), readings))) return false
+  if (!(await confirm('Remove', removalLead(table, readings, bucketText(table.bucket)), readings))) return false
 
   const removal = new Removal(table.bucket, table.measurement, readings, onChange)
   void removal.remove()
@@ -37,7 +30,7 @@ export async function askToRemove(table: ChartTable, readings: Reading[], onChan
 }
 
 async function askToUndo(removal: Removal): Promise<void> {
-  const lead = `This writes the following back to the bucket ${bucketText(removal.bucket)}:`
+  const lead = `This writes the following back to the database ${bucketText(removal.bucket)}:`
   if (await confirm('Restore', lead, removal.restorable)) await removal.undo()
 }
 

@@ -78,7 +78,13 @@ export function Cell(props: Props): JSX.Element {
   const name = cellName(cell)
   const style = { '--x': place.x + 1, '--y': place.y + 1, '--width': place.width, '--height': place.height }
   return (
-    <article ref={element} class="cell" data-kind={kindOf(cell)} style={style} aria-labelledby={titleId}>
+    <article
+      ref={element}
+      class={place.width === 1 ? 'cell narrowest' : 'cell'}
+      data-kind={kindOf(cell)}
+      style={style}
+      aria-labelledby={titleId}
+    >
       <header>
         <h2 id={titleId} title={name}>
           {name}

@@ -4,13 +4,13 @@ import { useCurrent } from '../current'
 import { bytes, count } from '../format'
 import { FirstPoints } from '../parts/first-points'
 import { type Column, Rows } from '../parts/list'
-import { NewBucket } from '../parts/new-bucket'
 import { NewDatabase } from '../parts/new-database'
 import { NodeTiles } from '../parts/node-tiles'
 import { Page } from '../parts/page'
+import { AuthenticationNotice, BackupNotice } from '../parts/precautions'
 import { Problem } from '../parts/problem'
 import { link } from '../route'
-import { type DatabaseAccess, useAccess } from '../server/access'
+import { DASHBOARDS_DATABASE, type DatabaseAccess, useAccess } from '../server/access'
 import { type DatabaseSize, loadSizes } from '../server/overview'
 
 const SIZE_INTERVAL_MS = 5000
@@ -52,8 +52,11 @@ const SIZE_CELLS: Record<string, (size: DatabaseSize) => ComponentChildren> = {
   ),
 }
 
+const useListedDatabases = (): DatabaseAccess[] =>
+  useAccess().databases.filter(({ name }) => name !== DASHBOARDS_DATABASE)
+
 function DatabaseTable({ columns }: { columns: Column<DatabaseAccess>[] }): JSX.Element {
-  const { databases } = useAccess()
+  const databases = useListedDatabases()
   return (
     <section>
       <h2>Databases</h2>
@@ -87,13 +90,15 @@ function DatabasesWithSizes({ names }: { names: string[] }): JSX.Element {
     <>
       <DatabaseTable columns={columns} />
       <Problem error={error} />
+      {sizes && !hasNoPoints && <BackupNotice />}
       {hasNoPoints && <FirstPoints database={names[0]} />}
     </>
   )
 }
 
 function Databases(): JSX.Element {
-  const { isAdmin, databases } = useAccess()
+  const { isAdmin } = useAccess()
+  const databases = useListedDatabases()
   if (!databases.length) return <FirstPoints />
   if (isAdmin) return <DatabasesWithSizes names={databases.map(({ name }) => name)} />
   return <DatabaseTable columns={[PRIVILEGE_COLUMN]} />
@@ -101,14 +106,9 @@ function Databases(): JSX.Element {
 
 export function Overview(): JSX.Element {
   const { isAdmin } = useAccess()
-  const tools = (
-    <>
-      <NewDatabase />
-      <NewBucket />
-    </>
-  )
   return (
-    <Page title="Overview" tools={isAdmin && tools}>
+    <Page title="Overview" tools={isAdmin && <NewDatabase />}>
+      <AuthenticationNotice />
       <NodeTiles />
       <Databases />
     </Page>

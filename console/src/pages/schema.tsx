@@ -4,10 +4,9 @@ import { useDraft } from '../drafts'
 import { count } from '../format'
 import { identifier } from '../influxql/quote'
 import { typingRests, useLast, useLoaded } from '../loaded'
-import { askToChange } from '../parts/change'
+import { ask } from '../parts/change'
 import { FirstPoints } from '../parts/first-points'
 import { Measurement } from '../parts/measurement'
-import { NewBucket } from '../parts/new-bucket'
 import { NewDatabase } from '../parts/new-database'
 import { Page } from '../parts/page'
 import { Policies } from '../parts/policies'
@@ -16,6 +15,7 @@ import { DatabaseSelect, useDatabase } from '../parts/target'
 import { go, link } from '../route'
 import { useAccess } from '../server/access'
 import { searchMeasurements } from '../server/policies'
+import { execute } from '../server/query'
 import { NAMES_MAX } from '../server/schema'
 
 interface Parameters {
@@ -31,7 +31,6 @@ export function Schema({ parameters }: { parameters: Parameters }): JSX.Element 
     <>
       {database && <DatabaseSelect database={database} all={databases} onChange={(db) => go('schema', { db })} />}
       {isAdmin && <NewDatabase />}
-      {isAdmin && <NewBucket />}
       {isAdmin && database && <DatabaseTools database={database} />}
     </>
   )
@@ -46,7 +45,11 @@ export function Schema({ parameters }: { parameters: Parameters }): JSX.Element 
 
 function DatabaseTools({ database }: { database: string }): JSX.Element {
   const drop = async (): Promise<void> => {
-    if (await askToChange('Drop database', `DROP DATABASE ${identifier(database)}`, { database })) go('overview')
+    const statement = `DROP DATABASE ${identifier(database)}`
+    const lead = `This permanently deletes the database “${database}”, with all its points and continuous queries.`
+    const run = (): Promise<unknown> => execute({ text: statement, target: { database }, isConfirmed: true })
+
+    if (await ask({ action: 'Drop database', statement, lead, run })) go('overview')
   }
   return (
     <>

@@ -24,7 +24,7 @@ export function Streams(): JSX.Element {
         label="Streams"
         loaded={loaded}
         id={({ id }): string => id}
-        empty="No streams. A replication stream copies a bucket to another server; hyperbytedb influx replication create makes one."
+        empty="No streams. A replication stream copies a database to another server; hyperbytedb influx replication create makes one."
         columns={COLUMNS}
       />
     </Page>

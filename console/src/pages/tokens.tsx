@@ -5,6 +5,7 @@ import { askFirst } from '../parts/change'
 import { List } from '../parts/list'
 import { NewTokenDialog } from '../parts/new-token'
 import { Page } from '../parts/page'
+import { link } from '../route'
 import { useSession } from '../server/access'
 import { describePermission, describeRevocation, loadTokens, revokeToken, type Token } from '../server/tokens'
 
@@ -35,9 +36,8 @@ export function Tokens(): JSX.Element {
     <Page title="Tokens" tools={create}>
       {isOpen && (
         <p class="verdict doubtful">
-          Authentication is off, so tokens protect nothing. To turn it on, create an admin, set{' '}
-          <code>auth.enabled = true</code> and restart the node. Until then, a client may send any text as its token. A
-          real token needs an admin, whom you can create on the Users page.
+          Authentication is off, so the node does not check tokens yet, and a client may send any text as its token. The{' '}
+          <a href={link('overview')}>Overview</a> shows how to turn it on.
         </p>
       )}
       <List

@@ -1,11 +1,10 @@
 import type { JSX } from 'preact'
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
-import { assertDatabaseCreated } from '../admin/created'
+import { describeNewDatabase } from '../admin/schema-plans'
 import { useDraft } from '../drafts'
 import { describeDestination, isSameDestination } from '../import/destination'
 import type { Preview } from '../import/preview'
 import { NO_SETTINGS, type Settings } from '../import/settings'
-import { identifier } from '../influxql/quote'
 import { askFirst } from '../parts/change'
 import { ImportPreview } from '../parts/import'
 import { type Attempt, ImportOutcome } from '../parts/import-report'
@@ -13,15 +12,17 @@ import { SourcePicker } from '../parts/import-source'
 import { Page } from '../parts/page'
 import { DatabaseSelect, PolicySelect, useDatabase } from '../parts/target'
 import { go, route } from '../route'
-import { useAccess } from '../server/access'
+import { DASHBOARDS_DATABASE, useAccess } from '../server/access'
 import { type Destination, importFile, type Source } from '../server/import'
-import { execute } from '../server/query'
+import { createDatabase } from '../server/new-database'
 
 interface Props {
   parameters: { db?: string; rp?: string }
 }
 
 const INTERNAL = '_internal'
+
+const takesPoints = (database: string): boolean => database !== INTERNAL && database !== DASHBOARDS_DATABASE
 
 /**
  * The destination in the address, or else the one of the draft, or else the database that was chosen last. `databases`
@@ -35,7 +36,7 @@ function useDestination({
   const [kept, keep] = useDraft<Destination | undefined>('write.destination', undefined)
   const chosen = linked || (source && kept?.db)
   const { database: latest, databases } = useDatabase(chosen, 'write')
-  const db = chosen || (latest === INTERNAL ? (databases.find((name) => name !== INTERNAL) ?? '') : latest)
+  const db = chosen || (takesPoints(latest) ? latest : (databases.find(takesPoints) ?? ''))
   const keptPolicy = kept?.db === db ? kept.rp : ''
   const rp = linked ? linkedPolicy : keptPolicy
   useLayoutEffect(() => keep({ db, rp }), [db, rp])
@@ -49,7 +50,7 @@ export function Write({ parameters }: Props): JSX.Element {
   useLayoutEffect(() => {
     if (parameters.db) setWantsNewDatabase(false)
   }, [parameters.db])
-  const writable = databases.filter((name) => name !== INTERNAL)
+  const writable = databases.filter(takesPoints)
   const isNew = access.isAdmin && (wantsNewDatabase || !db)
   const [, keep] = useDraft<Destination | undefined>('write.destination', undefined)
   const onCreated = (name: string): void => {
@@ -169,12 +170,8 @@ function WriteForm({ destination, existing, onCreated, onWrite }: FormProps): JS
     event.preventDefault()
     if (!onWrite) return
     if (destination) return onWrite(destination)
-    const statement = `CREATE DATABASE ${identifier(name)}`
-    const create = async (): Promise<void> => {
-      await execute({ text: statement, target: { database: name }, isConfirmed: true })
-      await assertDatabaseCreated(name)
-    }
-    if (!(await askFirst('Create database and write', statement, create, { database: name }))) return
+    const create = (): Promise<void> => createDatabase(name, 0)
+    if (!(await askFirst('Create database and write', describeNewDatabase(name, 0), create))) return
     setTypedName('')
     onCreated(name)
     await onWrite({ db: name, rp: '' })

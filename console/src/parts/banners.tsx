@@ -1,12 +1,10 @@
 import { useLoaded } from '../loaded'
 import { useSession } from '../server/access'
-import { hasStatus, json, nodeUrl } from '../server/request'
+import { hasStatus, isOnSameMachine, json, nodeUrl } from '../server/request'
 
-const LOOPBACK = /^(localhost|127\.[\d.]+|\[::1\])$/
-
-/** Warns when everybody who reaches the page may do everything. */
+/** Warns when everybody who reaches the page may do everything. The Overview has a notice of its own. */
 export function OpenToAll() {
-  if (useSession().session?.authentication !== false || LOOPBACK.test(location.hostname)) return null
+  if (useSession().session?.authentication !== false || isOnSameMachine()) return null
   return (
     <p class="banner" role="note">
       Authentication is off: everybody who reaches {nodeUrl()} can read, change and drop all data. Set{' '}

@@ -33,8 +33,11 @@ export function FirstPoints({ database }: { database?: string }): JSX.Element {
       <p>
         Clients of InfluxDB 1.x and 2.x connect to <code>{url}</code>. Query in InfluxQL, Flux or SQL.
       </p>
-      {admin && !database && (
-        <p>For a client of 2.x, create a bucket on the Overview page, and then a token on the Tokens page.</p>
+      {admin && (
+        <p>
+          A client of 2.x, such as Home Assistant, also needs {!database && 'a database and '}a{' '}
+          <a href={link('tokens')}>token</a>.
+        </p>
       )}
     </section>
   )

@@ -1,44 +1,19 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { assertDatabaseCreated } from '../admin/created'
 import { planDatabase } from '../admin/schema-plans'
 import { useDraft } from '../drafts'
 import { go } from '../route'
-import { databases } from '../server/schema'
+import { createDatabase } from '../server/new-database'
 import { TextField } from './form-fields'
 import { StatementDialog } from './statement-form'
 
 export const DURATION_HINT = 'Older points are deleted. For example 12h, 30d or 52w; INF keeps points forever.'
 
-interface Input {
-  name: string
-  duration: string
-}
-
-export const EMPTY_INPUT: Input = { name: '', duration: 'INF' }
-
-/** The fields of a new database or bucket. */
-export function NameAndDuration({ value, onChange }: { value: Input; onChange(value: Input): void }): JSX.Element {
-  return (
-    <>
-      <TextField label="Name" isFirst value={value.name} onChange={(name) => onChange({ ...value, name })} />
-      <TextField
-        label="Retention duration"
-        hint={DURATION_HINT}
-        value={value.duration}
-        onChange={(duration) => onChange({ ...value, duration })}
-      />
-    </>
-  )
-}
+const EMPTY_INPUT = { name: '', duration: 'INF' }
 
 function NewDatabaseDialog({ onClose }: { onClose(): void }): JSX.Element {
   const [input, setInput] = useDraft('new database', EMPTY_INPUT)
   const { name, duration } = input
-  // The node reports success if the database exists.
-  const check = async (): Promise<void> => {
-    if ((await databases()).includes(name)) throw new Error(`The database ${name} already exists.`)
-  }
   const finish = (): void => {
     setInput(EMPTY_INPUT)
     go('schema', { db: name })
@@ -47,14 +22,17 @@ function NewDatabaseDialog({ onClose }: { onClose(): void }): JSX.Element {
     <StatementDialog
       title="New database"
       action="Create database"
-      plan={planDatabase(name, duration)}
-      check={check}
-      verify={() => assertDatabaseCreated(name)}
+      plan={planDatabase(name, duration, createDatabase)}
       onDone={finish}
       onClose={onClose}
     >
-      <p>For a client of InfluxDB 2.x, use “New bucket” instead, because some of them do not find a database.</p>
-      <NameAndDuration value={input} onChange={setInput} />
+      <TextField label="Name" isFirst value={name} onChange={(name) => setInput({ ...input, name })} />
+      <TextField
+        label="Retention duration"
+        hint={DURATION_HINT}
+        value={duration}
+        onChange={(duration) => setInput({ ...input, duration })}
+      />
     </StatementDialog>
   )
 }

@@ -1,5 +1,5 @@
 import type { JSX } from 'preact'
-import { clientUrl } from '../server/request'
+import { clientUrl, isOnSameMachine } from '../server/request'
 import { Command } from './command'
 
 /** What a client of InfluxDB 2.x asks for. */
@@ -9,8 +9,6 @@ export interface ClientSettings {
   /** The buckets that the token may use. */
   buckets: string[]
 }
-
-const LOOPBACK = /^(localhost|127\.[\d.]+|\[::1\])$/
 
 function Setting({ name, values, hint }: { name: string; values: string[]; hint?: string }): JSX.Element {
   return (
@@ -28,10 +26,12 @@ function Setting({ name, values, hint }: { name: string; values: string[]; hint?
 
 /** A new token, with everything else that its client needs. */
 export function NewTokenSettings({ token, organization, buckets }: ClientSettings): JSX.Element {
-  const urlHint = LOOPBACK.test(location.hostname)
+  const urlHint = isOnSameMachine()
     ? 'A client on another machine or in a container needs the address at which it reaches this node.'
     : undefined
-  const bucketHint = buckets.length ? undefined : 'There is no bucket yet. Create one on the Overview page.'
+  const bucketHint = buckets.length
+    ? 'Clients of InfluxDB 2.x call a database a bucket.'
+    : 'Create a database on the Overview page, and enter its name.'
   return (
     <dl class="client-settings">
       <Setting name="Token" values={[token]} />

@@ -1,10 +1,14 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { useLoaded } from '../loaded'
+import { bucketLabel } from '../names'
+import { useSession } from '../server/access'
 import { loadBucketNames, loadOrganizationName } from '../server/buckets'
 import { createToken, describePermission, type Permission } from '../server/tokens'
+import { loadUsers } from '../server/users'
+import { AdminForm } from './first-admin'
 import { TextField } from './form-fields'
-import { List } from './list'
+import { List, Loading } from './list'
 import { Modal } from './modal'
 import { type ClientSettings, NewTokenSettings } from './new-token-settings'
 import { Problem } from './problem'
@@ -17,7 +21,7 @@ const ALL_BUCKETS: Resource = { type: 'buckets' }
 /** Many programs look up the organization before they use a bucket. This page is for admins, who may all grant it. */
 const READ_ORGANIZATION: Permission = { action: 'read', resource: { type: 'orgs' } }
 
-const labelOf = ({ name }: Resource): string => name ?? 'all buckets'
+const labelOf = ({ name }: Resource): string => (name === undefined ? 'all databases' : bucketLabel(name))
 
 const loadResources = async (signal: AbortSignal): Promise<Resource[]> => [
   ALL_BUCKETS,
@@ -70,17 +74,17 @@ function TokenForm({ onCreated, onCancel }: FormProps): JSX.Element {
     <form class="stack statement-form" onSubmit={submit}>
       <TextField label="Description" isFirst value={description} onChange={setDescription} />
       <List
-        label="Buckets"
+        label="Databases"
         loaded={resources}
         id={({ name }) => name ?? ''}
         empty=""
         columns={[
-          { name: 'Bucket', kind: 'long', cell: labelOf },
+          { name: 'Database', kind: 'long', cell: labelOf },
           { name: 'Read', cell: (resource) => checkbox('read', resource) },
           { name: 'Write', cell: (resource) => checkbox('write', resource) },
         ]}
       />
-      <p>Some clients, such as Home Assistant, look for their bucket in a list, and so need Read as well as Write.</p>
+      <p>Some clients, such as Home Assistant, need Read as well as Write.</p>
       <p class="statement" aria-live="polite">
         {permissions.length ? granted.map(describePermission).join(', ') : 'Choose at least one right.'}
       </p>
@@ -97,17 +101,40 @@ function TokenForm({ onCreated, onCancel }: FormProps): JSX.Element {
   )
 }
 
+/** A token belongs to an admin. While authentication is off, the node may not have one yet. */
+function AdminThenToken(props: FormProps): JSX.Element {
+  const isSignedIn = Boolean(useSession().session?.user)
+  const [isCreated, setCreated] = useState(false)
+  const users = useLoaded('users', async (signal) => (isSignedIn ? [] : loadUsers(signal)))
+
+  if (isSignedIn || isCreated || users.value?.some(({ isAdmin }) => isAdmin)) return <TokenForm {...props} />
+  if (!users.value) return users.error ? <Problem error={users.error} /> : <Loading />
+  return (
+    <>
+      <p class="lead">A token belongs to an admin, and this node has none yet. Create one first.</p>
+      <AdminForm
+        action="Create admin and continue"
+        takenNames={users.value.map(({ name }) => name)}
+        onDone={() => setCreated(true)}
+        onCancel={props.onCancel}
+      />
+    </>
+  )
+}
+
 /** Asks for the rights of a token, creates it, and shows it for the only time. */
 export function NewTokenDialog({ onClose }: { onClose(): void }): JSX.Element {
   const [settings, setSettings] = useState<ClientSettings>()
+  const isChecked = useSession().session?.authentication !== false
   return (
     <Modal title="New token" onClose={onClose}>
       {settings === undefined ? (
-        <TokenForm onCreated={setSettings} onCancel={onClose} />
+        <AdminThenToken onCreated={setSettings} onCancel={onClose} />
       ) : (
         <>
           <p role="status">Copy the token now. It cannot be shown again.</p>
           <NewTokenSettings {...settings} />
+          {!isChecked && <p class="note">Authentication is off, so the node does not check this token yet.</p>}
           <footer>
             <button type="button" class="primary" onClick={onClose}>
               Done

@@ -49,6 +49,9 @@ const NO_RIGHTS: Rights = { read: false, write: false }
 
 const state = new Shared<SessionState>({})
 
+/** The node keeps the dashboards in this database. It is nobody's data, so it is no default and fills no empty node. */
+export const DASHBOARDS_DATABASE = '_dashboards'
+
 export const isSignedOut = ({ error }: SessionState): boolean => hasStatus(error, 401)
 
 export const useSession = (): SessionState => useShared(state)

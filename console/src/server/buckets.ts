@@ -6,12 +6,6 @@ const PATH = 'api/v2/buckets'
 /** Without this header, a request with a password gets the buckets of 1.x, whose names are all `database/policy`. */
 const V2_BUCKETS = { 'X-Hyperbytedb-V2-Buckets': '1' }
 
-export interface BucketDefinition {
-  name: string
-  /** 0 seconds mean forever. */
-  retentionRules: [{ everySeconds: number }]
-}
-
 interface BucketPage {
   buckets: { id: string; name: string }[]
   links: { next?: string }
@@ -27,10 +21,11 @@ export async function loadBucketNames(signal?: AbortSignal): Promise<string[]> {
   }
 }
 
-export const createBucket = (bucket: BucketDefinition): Promise<Response> =>
-  request(PATH, { method: 'POST', headers: V2_BUCKETS, body: JSON.stringify(bucket) })
-
-export const describeCreation = (bucket: BucketDefinition): string => `POST /${PATH}\n${JSON.stringify(bucket)}`
+/** 0 seconds keep the points forever. */
+export function createBucket(name: string, everySeconds: number): Promise<Response> {
+  const body = JSON.stringify({ name, retentionRules: [{ everySeconds }] })
+  return request(PATH, { method: 'POST', headers: V2_BUCKETS, body })
+}
 
 /** A node has exactly one organization. */
 export async function loadOrganizationName(): Promise<string> {

@@ -30,6 +30,9 @@ export const nodeUrl = () => new URL('..', location.href.replace(/[?#].*/, '')).
 /** The node's root as clients want it, without a final slash. */
 export const clientUrl = (): string => nodeUrl().replace(/\/$/, '')
 
+/** Whether the browser reaches the node by an address of its own machine. */
+export const isOnSameMachine = (): boolean => /^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname)
+
 function authorization({ user, password }: Credentials): string {
   const bytes = new TextEncoder().encode(`${user}:${password}`)
   return `Basic ${btoa(String.fromCharCode(...bytes))}`

@@ -1,3 +1,4 @@
+import { bucketLabel } from '../names'
 import { json, request } from './request'
 
 const PATH = 'api/v2/authorizations'
@@ -32,5 +33,8 @@ export const revokeToken = (id: string): Promise<Response> => request(`${PATH}/$
 export const describeRevocation = (id: string): string => `DELETE /${PATH}/${id}`
 
 export function describePermission({ action, resource: { type, id, name } }: Permission): string {
-  return `${action} ${name ?? (id === undefined ? `all ${type}` : `${type}/${id}`)}`
+  if (name !== undefined) return `${action} ${type === 'buckets' ? bucketLabel(name) : name}`
+
+  const kind = type === 'buckets' ? 'databases' : type
+  return `${action} ${id === undefined ? `all ${kind}` : `${kind}/${id}`}`
 }

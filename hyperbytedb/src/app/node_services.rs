@@ -29,7 +29,7 @@ use tower::Layer;
 
 use super::{AppError, settings};
 use crate::http::{
-    ActiveBackups, CompactionQueue, Dispatcher, HttpGate, RouteBackends, VersionRule,
+    ActiveBackups, CompactionQueue, Dispatcher, HttpGate, Precautions, RouteBackends, VersionRule,
 };
 
 /// The components shared by the services of a node.
@@ -238,6 +238,7 @@ impl NodeServices {
             scrape,
             // The path is made absolute, because external programs may have another working directory.
             data_dir: std::path::absolute(&config.storage.data_dir).unwrap_or_default(),
+            precautions: Precautions::new(config),
             auth_enabled: config.auth.enabled,
             versions: VersionRule::new(&config.server),
             console_enabled: config.console.enabled,

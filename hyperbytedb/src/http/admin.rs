@@ -12,5 +12,6 @@ pub mod import;
 pub mod merge;
 pub mod migration;
 pub mod monitoring;
+pub mod precautions;
 pub mod repair;
 pub mod session;

@@ -30,6 +30,7 @@ use tower::Service;
 
 use super::admin::backup::ActiveBackups;
 use super::admin::compaction::{self, CompactionQueue};
+use super::admin::precautions::Precautions;
 use super::admin::{
     backup, cardinality, cluster, correct, files, iceberg, import, merge, migration, monitoring,
     repair, session,
@@ -68,6 +69,7 @@ pub struct RouteBackends {
     pub continuous_queries: ContinuousQueryList,
     pub compactions: CompactionQueue,
     pub backups: ActiveBackups,
+    pub precautions: Precautions,
     pub migration: MigrationService,
     /// The background workers that panicked.
     pub panicked_workers: PanickedWorkers,
@@ -376,6 +378,7 @@ impl RouteBackends {
             RouteAction::Metrics => monitoring::metrics(&request.method, self.scrape.as_ref()),
             RouteAction::DebugVars => Ok(self.debug_vars()),
             RouteAction::LogLevel => monitoring::log_level(&request.method, parameters),
+            RouteAction::Precautions => Ok(self.precautions.describe(&self.backups)),
             RouteAction::Session => Ok(session::describe(request, self.auth_enabled, engine)),
             RouteAction::Statements => {
                 monitoring::statements(&request.method, parameters, &self.statements)

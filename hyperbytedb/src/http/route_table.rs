@@ -58,6 +58,7 @@ pub enum RouteAction {
     PrometheusWrite,
     PrometheusRead,
     Session,
+    Precautions,
     Statements,
     ContinuousQueries,
     Storage,

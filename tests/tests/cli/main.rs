@@ -18,6 +18,7 @@ mod demo;
 mod doctor;
 mod export_destinations;
 mod first_start;
+mod first_visit;
 mod flux;
 mod import;
 mod influx;

@@ -299,9 +299,10 @@ fn help_and_installation_page_name_the_directory_of_the_packaged_manual() {
 #[test]
 fn every_command_is_documented() {
     let help = tools::run(&mut Sandbox::new().command(&["--help"]));
-    let (_, commands) = help.split_once("Commands:\n").expect("a list of commands");
-    let commands = commands.lines().take_while(|line| !line.is_empty());
-    let names = commands.filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+    let (commands, _) = help.split_once("Options:\n").expect("a list of commands");
+    let names = commands
+        .lines()
+        .filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let names: Vec<&str> = names.filter(|name| !["", "help"].contains(name)).collect();
     assert!(names.len() > 15, "{help}");
     let path = process_tests::tests_path("../docs/command-line.md");

@@ -4,17 +4,23 @@ import { useLayoutEffect, useMemo, useRef } from 'preact/hooks'
 import type uPlot from 'uplot'
 import { useMedia } from '../../chart/charts'
 import { timeLabels } from '../../chart/labels'
-import { drawPlot, type PlotSettings, rangeAround, type TimeAxis } from '../../chart/plot'
-import { counted } from '../../format'
+import { CHARACTER_PX, drawPlot, type PlotSettings, rangeAround, type TimeAxis } from '../../chart/plot'
+import { counted, px } from '../../format'
 import type { Lines } from '../../result/lines'
 import { useShared } from '../../shared'
 import { zone as chosenZone, type Zone } from '../../time/zone'
 import { asText, type DashboardCell } from '../document'
 import { type AxisOptions, axisOptions, legendText, tickLabels } from './axis'
 
-/** The legend's height in dashboards.css. A lower cell has no room for a legend. */
-const LEGEND_PX = 22
-const MIN_HEIGHT_WITH_LEGEND_PX = 110
+/** The height of a row of the legend in dashboards.css. */
+const LEGEND_ROW_PX = 22
+/** A legend gets a row for each time that the chart is this high, up to the maximum. */
+const HEIGHT_PER_LEGEND_ROW_PX = 100
+const LEGEND_ROWS_MAX = 3
+/** Room for an entry's marker and value. */
+const LEGEND_ENTRY_PX = 70
+/** Room for a date. */
+const TIME_LABEL_PX = 70
 const TIME_AXIS_PX = 22
 const PADDING_PX: uPlot.Padding = [8, 16, 0, 0]
 const AXIS_LABEL_PX = 16
@@ -47,7 +53,7 @@ function oneLineLabels(ticks: number[], stepMs: number, zone: Zone): string[] {
   })
 }
 
-/** A legend of one line shows the line under the pointer by scrolling to it. */
+/** A legend that is too low for all lines shows the line under the pointer by scrolling to it. */
 function revealInLegend(plot: uPlot, index: number | null, { show }: uPlot.Series): void {
   const legend = plot.root.querySelector<HTMLElement>('.u-legend')
   if (!legend || index === null || show !== undefined || legend.matches(':hover')) return
@@ -64,6 +70,7 @@ function adjust(options: uPlot.Options, cell: DashboardCell, includesZero: boole
     {
       ...withLabel(timeAxis, x),
       size: TIME_AXIS_PX,
+      space: TIME_LABEL_PX,
       gap: 2,
       ticks: { ...timeAxis?.ticks, size: 4 },
       values: (_, ticks, __, ___, step) => oneLineLabels(ticks, step, chosenZone.value),
@@ -86,6 +93,16 @@ function adjust(options: uPlot.Options, cell: DashboardCell, includesZero: boole
   options.hooks?.setSeries?.push(revealInLegend)
 }
 
+/** Gives the legend the rows that its names are likely to need, as far as there is room. Returns its height. */
+function fitLegend(chart: HTMLElement, lines: Lines['lines']): number {
+  const namesPx = lines.reduce((sum, { label }) => sum + LEGEND_ENTRY_PX + CHARACTER_PX * label.length, 0)
+  const neededRows = Math.min(Math.ceil(namesPx / chart.clientWidth), lines.length)
+  const rows = Math.min(neededRows, Math.floor(chart.clientHeight / HEIGHT_PER_LEGEND_ROW_PX), LEGEND_ROWS_MAX)
+
+  chart.style.setProperty('--legend-height', px(rows * LEGEND_ROW_PX))
+  return rows * LEGEND_ROW_PX
+}
+
 export function CellChart(props: Props): JSX.Element {
   const { lines, cell, span, onReset } = props
   const container = useRef<HTMLDivElement>(null)
@@ -102,8 +119,7 @@ export function CellChart(props: Props): JSX.Element {
     if (!element) return undefined
 
     const { cell } = latest.current
-    const plotHeight = (): number =>
-      element.clientHeight - (element.clientHeight >= MIN_HEIGHT_WITH_LEGEND_PX ? LEGEND_PX : 0)
+    const plotHeight = (): number => element.clientHeight - fitLegend(element, lines.lines)
     const isStacked = cell.position === 'stacked' || cell.geom === 'stacked'
     const hasBars = cell.geom === 'bar'
     const valueAxis = axisOptions(cell, 'y')

@@ -11,7 +11,7 @@ import {
   linesOf,
 } from '../../result/lines'
 import type { Result } from '../../result/run'
-import type { SeriesRows } from '../../result/table'
+import { cellText, type SeriesRows } from '../../result/table'
 import { asText, type DashboardCell } from '../document'
 
 /** InfluxDB takes the first of these if the cell names no column for its time axis. */
@@ -20,6 +20,17 @@ const TIME_COLUMNS = ['_time', '_stop', '_start']
 interface NamedLine extends Pick<Line, 'times' | 'values'> {
   /** The parts of its name, by what they are. */
   nameParts: Map<string, string>
+}
+
+/** The measurement and the field apart, so that a measurement which all lines share can be left out. */
+function quantityParts({ measurement: quantity, places, rows }: SeriesRows): [string, string][] {
+  const [measurement, field] = ['_measurement', '_field'].map((name) => cellText(rows[0]?.[places.get(name) ?? -1]))
+  if (quantity !== `${measurement} ${field}`) return [['quantity', quantity]]
+
+  return [
+    ['measurement', measurement ?? ''],
+    ['quantity', field ?? ''],
+  ]
 }
 
 /** The lines of one series: that of the column that the cell names, or that of `_value`, or one for each number. */
@@ -37,12 +48,7 @@ function seriesLines(series: SeriesRows, result: Result, cell: DashboardCell): N
     .map(({ times, values, column }) => ({
       times,
       values,
-      nameParts: new Map([
-        ['result', result.name ?? ''],
-        ['quantity', series.measurement],
-        ...tags,
-        ['column', column],
-      ]),
+      nameParts: new Map([['result', result.name ?? ''], ...quantityParts(series), ...tags, ['column', column]]),
     }))
 }
 

@@ -25,7 +25,7 @@ export async function a_dropped_file_becomes_a_chart_in_six_clicks(browser, node
     await assertAccessible(page, 'write-empty-node')
     await page.getByRole('button', { name: 'Create database and write' }).click()
     const dialog = page.getByRole('dialog')
-    await dialog.getByText('CREATE DATABASE "my \\"first\\" db"').waitFor()
+    await dialog.getByText(`Create the database “${DATABASE}”`).waitFor()
     equal((await node.query('SHOW DATABASES')).results[0].series?.[0].values?.flat().includes(DATABASE) ?? false, false)
     await dialog.getByRole('button', { name: 'Create database and write' }).click()
     await page.getByText('48 points written.').waitFor()

@@ -115,3 +115,22 @@ export const phone_shows_the_chart_without_scrolling_and_a_ranking_as_bars = (br
   }
   return withExplorer(browser, node, () => write(node, points), test, { viewport: PHONE })
 }
+
+export const legend_fits_a_phone_and_keeps_the_ends_of_long_names = (browser, node) => {
+  const sensor = (end) => `sensor.${'shelly_plus_plug_s_'.repeat(4)}${end}`
+  const lines = ['kitchen', 'cellar'].flatMap((end) =>
+    series(9, MINUTE_MS, () => `W,entity_id=${sensor(end)} value=1234.5678`),
+  )
+  const test = async (page) => {
+    await go(page, 'query', { db: DB, q: 'SELECT value FROM W WHERE $time GROUP BY entity_id' })
+    const end = page.locator('.u-legend').getByText(/^[^=]*kitchen$/)
+    await end.waitFor()
+    await page.locator('.u-over').hover()
+
+    const { x, width } = await end.boundingBox()
+    ok(x > 0 && x + width < PHONE.width, `the end of the name is at ${x + width}`)
+    equal(await page.locator('.u-legend').evaluate((legend) => legend.scrollWidth - legend.clientWidth), 0)
+  }
+
+  return withExplorer(browser, node, () => write(node, lines), test, { viewport: PHONE })
+}

@@ -32,8 +32,9 @@ async function stored(node, rp = 'autogen') {
 async function review(page, node) {
   const { has_raised_format } = await (await get(node, '/api/v1/correct')).json()
   await button(page, 'Review…').click()
-  const lead = await page.getByText('and so do roll-ups').textContent()
-  equal(lead.includes('cannot roll back'), !has_raised_format)
+  const lead = await page.getByText('This removes only').textContent()
+  equal(lead.includes('cannot go back'), !has_raised_format)
+  equal(lead.includes('Roll-ups'), false)
 }
 
 async function openPicker(page, query) {
@@ -122,7 +123,7 @@ export function removal_follows_the_charts_mapping_and_can_be_undone_after_a_los
     await submit(page, 'Close')
 
     await openPicker(page, { q: 'SELECT t FROM air WHERE $time' })
-    await picker(page).getByText(`${DB}/rollup`).waitFor()
+    await picker(page).getByText(`${DB} (retention policy rollup)`).waitFor()
     await field(picker(page), 'List').selectOption('oldest')
     await tickAll(page)
     await field(picker(page), 'List').selectOption('newest')

@@ -1,5 +1,5 @@
 // Making, changing, importing and deleting dashboards.
-import { deepEqual, equal } from 'node:assert/strict'
+import { deepEqual, equal, notEqual } from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, field, submit } from '../admin.mjs'
@@ -48,6 +48,11 @@ export const chart_of_each_language_becomes_a_cell_that_follows_the_range = (bro
 
     await button(page, 'Download').click()
     await page.getByText('InfluxDB cannot run them').waitFor()
+
+    // The database of the dashboards sorts first.
+    await go(page, 'schema')
+    await page.reload()
+    notEqual(await setting(page, 'Database').inputValue(), '_dashboards')
   })
 
 export const cells_are_changed_by_keyboard_and_keep_the_options_that_the_page_does_not_know = (browser, node) =>

@@ -63,3 +63,17 @@ export const overview_does_not_show_failures_as_zero_or_healthy = (browser, node
     await tile(page, 'Leader', /^none.*no majority/).waitFor()
     await tile(page, 'Health', /^degraded.*no majority/).waitFor()
   })
+
+export const overview_says_that_it_knows_of_no_backup_until_that_is_dismissed = (browser, node) =>
+  withConsole(browser, node, async (page) => {
+    const notice = page.getByRole('region', { name: 'Backup' })
+    await notice.getByText('hyperbytedb backup').waitFor()
+    equal(await page.getByRole('region', { name: 'Authentication' }).count(), node.user ? 0 : 1)
+
+    await notice.getByRole('button', { name: 'Dismiss' }).click()
+    const loaded = page.waitForResponse('**/api/v1/precautions')
+    await page.reload()
+    await loaded
+    await page.locator('[data-label=Rows]', { hasText: /\d/ }).first().waitFor()
+    equal(await notice.count(), 0)
+  })

@@ -36,19 +36,19 @@ async function sendAsClient(dialog, path, body) {
   return text
 }
 
-export async function client_of_2x_finds_a_new_bucket_with_the_settings_beside_its_token(browser, node) {
+export async function client_of_2x_finds_a_new_database_with_the_settings_beside_its_token(browser, node) {
   if (!node.user) return 'needs authentication'
   await withConsole(browser, node, async (page) => {
     const dialog = page.getByRole('dialog')
-    await button(page, 'New bucket…').click()
+    await button(page, 'New database…').click()
     await field(dialog, 'Name').fill(DATABASE)
-    await button(dialog, 'Create bucket').click()
+    await button(dialog, 'Create database').click()
     await dialog.getByRole('alert').getByText('already exists').waitFor()
     await field(dialog, 'Name').fill(BUCKET)
     await field(dialog, 'Retention duration').fill('30d')
-    await dialog.getByText('"everySeconds":2592000').waitFor()
-    await assertAccessible(page, 'bucket-new')
-    await submit(page, 'Create bucket')
+    await dialog.getByText('for 30 days').waitFor()
+    await assertAccessible(page, 'database-new')
+    await submit(page, 'Create database')
     const [[, duration]] = await queryRows(node, `SHOW RETENTION POLICIES ON ${quote(BUCKET)}`)
     equal(duration, '720h0m0s')
 
@@ -71,7 +71,7 @@ export async function client_of_2x_finds_a_new_bucket_with_the_settings_beside_i
     const create = (policy) => `CREATE RETENTION POLICY ${policy} ON ${quote(BUCKET)} DURATION 1d REPLICATION 1`
     await node.query(policies.map(create).join(';'))
 
-    await createToken(page, ['read all buckets'])
+    await createToken(page, ['read all databases'])
     const buckets = await settings(dialog, 'Buckets').allTextContents()
     for (const name of [BUCKET, `${DATABASE}/autogen`, `${DATABASE}/month`]) ok(buckets.includes(name), name)
     for (const policy of policies) ok(buckets.includes(`${BUCKET}/${policy}`), policy)
@@ -94,12 +94,12 @@ export async function tokens_are_created_shown_once_and_revoked(browser, node) {
     await button(page, 'New token…').click()
     await field(dialog, 'Description').fill(HOSTILE)
     equal(await button(dialog, 'Create token').isDisabled(), true)
-    await dialog.getByLabel(`read ${DATABASE}/autogen`, { exact: true }).check()
+    await dialog.getByLabel(`read ${DATABASE}`, { exact: true }).check()
     await assertAccessible(page, 'tokens-new')
     await button(dialog, 'Create token').click()
     const token = await settings(dialog, 'Token').textContent()
     await submit(page, 'Done')
-    await page.getByRole('row', { name: HOSTILE }).getByText(`read ${DATABASE}/autogen, read all orgs`).waitFor()
+    await page.getByRole('row', { name: HOSTILE }).getByText(`read ${DATABASE}, read all orgs`).waitFor()
     equal((await page.content()).includes(token), false)
     await assertAccessible(page, 'tokens')
 

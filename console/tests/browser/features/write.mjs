@@ -72,7 +72,7 @@ export const the_destination_stays_with_the_draft = (browser, node) =>
     await page.getByRole('textbox', { name: 'New database' }).fill(DB)
     await page.getByRole('button', { name: 'Create database and write' }).click()
     await page.getByRole('dialog').getByRole('button', { name: 'Create database and write' }).click()
-    await page.getByRole('dialog').getByText('No database was created').waitFor()
+    await page.getByRole('dialog').getByText('old name of a renamed database').waitFor()
   }).finally(() => node.query(`DROP DATABASE "${DB}-renamed"`))
 
 export const roles_and_types_are_detected_and_changed_by_a_click = (browser, node) =>

@@ -6,6 +6,7 @@ use std::collections::HashMap;
 use std::fs::File;
 use std::io::Read;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -62,7 +63,10 @@ pub(super) fn check_exists(
 
 /// The backups in progress.
 #[derive(Clone, Default)]
-pub struct ActiveBackups(Arc<Mutex<HashMap<String, ActiveBackup>>>);
+pub struct ActiveBackups {
+    by_id: Arc<Mutex<HashMap<String, ActiveBackup>>>,
+    has_completed_one: Arc<AtomicBool>,
+}
 
 struct ActiveBackup {
     backup: Arc<Backup>,
@@ -94,19 +98,17 @@ impl ActiveBackups {
                 self.begin(engine.clone(), id, database, warning).await
             }
             Method::DELETE => {
-                let removed = self.0.lock().remove(id);
-                // A backup of a single database does not cover the others.
+                let removed = self.by_id.lock().remove(id);
                 if let Some(active) = removed
-                    && active.backup.manifest.database.is_none()
                     && parameters.get("copied") == Some("true")
                 {
-                    gauge!(LAST_BACKUP_TIME).set(active.backup.manifest.taken_ns as f64 / 1e9);
+                    self.record_completion(&active.backup);
                 }
                 Ok(no_content())
             }
             _ => {
                 let backup = {
-                    let mut backups = self.0.lock();
+                    let mut backups = self.by_id.lock();
                     let active = backups.get_mut(id).ok_or(HttpError::NotFound)?;
                     active.last_request = Instant::now();
                     active.backup.clone()
@@ -120,18 +122,33 @@ impl ActiveBackups {
         }
     }
 
+    /// Whether a client has copied a backup, at least of one database, since the node started.
+    #[must_use]
+    pub fn has_completed_one(&self) -> bool {
+        self.has_completed_one.load(Ordering::Relaxed)
+    }
+
+    fn record_completion(&self, backup: &Backup) {
+        self.has_completed_one.store(true, Ordering::Relaxed);
+
+        // A backup of a single database does not cover the others.
+        if backup.manifest.database.is_none() {
+            gauge!(LAST_BACKUP_TIME).set(backup.manifest.taken_ns as f64 / 1e9);
+        }
+    }
+
     /// Ends a backup and releases its files once it has received no request for `IDLE_TIMEOUT`.
     async fn end_when_idle(self, id: String) {
         loop {
             let idle = self
-                .0
+                .by_id
                 .lock()
                 .get(&id)
                 .map(|active| active.last_request.elapsed());
             match idle {
                 None => return,
                 Some(idle) if idle >= IDLE_TIMEOUT => {
-                    self.0.lock().remove(&id);
+                    self.by_id.lock().remove(&id);
                     return;
                 }
                 Some(idle) => tokio::time::sleep(IDLE_TIMEOUT.saturating_sub(idle)).await,
@@ -150,11 +167,11 @@ impl ActiveBackups {
             "" => uuid::Uuid::new_v4().simple().to_string(),
             id => id.to_string(),
         };
-        if !self.0.lock().contains_key(&id) {
+        if !self.by_id.lock().contains_key(&id) {
             self.take_backup(engine, &id, database).await?;
         }
 
-        let backups = self.0.lock();
+        let backups = self.by_id.lock();
         let active = backups.get(&id).ok_or(HttpError::NotFound)?;
         let mut body = json!({ "id": id, "manifest": active.backup.manifest });
         if let Some(warning) = warning {
@@ -169,7 +186,7 @@ impl ActiveBackups {
         id: &str,
         database: Option<String>,
     ) -> Result<(), HttpError> {
-        if self.0.lock().len() >= MAX_BACKUPS {
+        if self.by_id.lock().len() >= MAX_BACKUPS {
             return Err(HttpError::TooManyBackups(MAX_BACKUPS));
         }
 
@@ -182,7 +199,7 @@ impl ActiveBackups {
         };
 
         // Another attempt of the same request may have been quicker, and its files may be in use.
-        self.0.lock().entry(id.to_string()).or_insert(active);
+        self.by_id.lock().entry(id.to_string()).or_insert(active);
         tokio::spawn(self.clone().end_when_idle(id.to_string()));
         Ok(())
     }

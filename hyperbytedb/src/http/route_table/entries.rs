@@ -443,6 +443,13 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::for_admins("/api/v1/storage", "GET", RouteAction::Storage)
     },
     Route {
+        description: "Tells the console's Overview what protects the node's data. `listens_locally` says whether the HTTP \
+        port is open only to the node's own machine, and `has_s3_mirror` whether the node is configured to have an S3 mirror. \
+        `has_made_backup` says whether a backup has been completed since the node started.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/precautions""#,
+        ..Route::for_admins("/api/v1/precautions", "GET", RouteAction::Precautions)
+    },
+    Route {
         description: "Starts a compaction. To compact only part of the data, set `db`, `rp`, `measurement`, `from` or \
         `to` in the JSON body. The request waits up to `wait_secs` seconds for the compaction to finish, and returns \
         202 if it is still running.\n\n\

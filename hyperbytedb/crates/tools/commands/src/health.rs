@@ -1,5 +1,8 @@
-//! `hyperbytedb health`: checks the node of this configuration, for containers and scripts.
+//! `hyperbytedb health`: checks the node of this configuration.
 
+mod summary;
+
+use std::io::IsTerminal;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -14,6 +17,8 @@ use config::Config;
 use hyper::Method;
 use serde_json::Value;
 use url::Url;
+
+use self::summary::HealthReport;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
@@ -34,7 +39,23 @@ pub struct HealthCommand {
 /// `file` is that of `--config`.
 #[must_use]
 pub fn run(command: &HealthCommand, config: &Config, file: Option<&Path>) -> ExitCode {
-    report_outcome(check_health(command, config, file).map(|text| print(&format!("{text}\n"))))
+    let outcome = check_health(command, config, file);
+
+    // Scripts read the node's JSON, that of a failure from standard error.
+    if std::io::stdout().is_terminal()
+        && std::io::stderr().is_terminal()
+        && let Ok(body) | Err(ConnectionError::Rejected(body)) = &outcome
+        && let Ok(report) = serde_json::from_str::<HealthReport>(body)
+    {
+        print(&report.summary());
+        return if outcome.is_ok() {
+            ExitCode::SUCCESS
+        } else {
+            ExitCode::FAILURE
+        };
+    }
+
+    report_outcome(outcome.map(|text| print(&format!("{text}\n"))))
 }
 
 /// Returns the URL of the configured node and the path of its certificate, which a client on this machine can trust.

@@ -28,14 +28,18 @@ const CATALOG_CONTENTS: &str = "users and their privileges, tokens, bucket ids a
 pub(super) const EXPORT_ADVICE: &str = "Parquet and Iceberg exports need a decision now, since they may have points that the node \
     lacks: export to a new location, or pass --take-over once. See docs/recovery.md\n";
 
-/// Recover a node from its S3 mirror, or rebuild its catalog from the data files.
+/// The last resort: recover a node from its S3 mirror, or rebuild its catalog from the data files.
+///
+/// Do not use it to get back something that you have deleted, or to mend a corrupt data file. Try `restore` first if you
+/// have a backup, and `repair` if the node still runs. Unlike them, `--from files` can bring back points that you have
+/// deleted on purpose.
 ///
 /// `--from s3` brings back the schema, the users and all uploaded points. It is refused while the node that owns the
 /// mirror is running.
 ///
 /// `--from files` rebuilds the catalog. Use it if the catalog is lost or corrupt, if data files are missing, if the
 /// node refuses to start with its WAL, or to add orphans (data files that the catalog does not list) to the catalog. It
-/// reads the data files, the WAL, and all that the old catalog still has. Deleted points may return.
+/// reads the data files, the WAL, and all that the old catalog still has.
 ///
 /// Without an old catalog, these are lost: users and their privileges, tokens, bucket ids and mappings, tasks, secrets,
 /// continuous queries, subscriptions, replication streams, renames, changes of field types, the durations of retention
