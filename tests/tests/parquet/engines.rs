@@ -1,4 +1,4 @@
-//! The engines that read exported files. Each runs in a Python process and uses the statements from docs/parquet.md.
+//! The engines that read exported files. Each runs in a Python process and uses the statements from docs/reference/parquet.md.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -7,7 +7,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use process_tests::{setting, tools};
 use serde_json::{Map, Value};
 
-const MANUAL: &str = include_str!("../../../docs/parquet.md");
+const MANUAL: &str = include_str!("../../../docs/reference/parquet.md");
 /// The measurement that the manual's statements read.
 const DOCUMENTED_DIRECTORY: &str = "copy/db=demo/rp=autogen/measurement=weather";
 

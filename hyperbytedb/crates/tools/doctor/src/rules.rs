@@ -1,6 +1,6 @@
 //! Rules for harmless differences, where HyperbyteDB deviates from InfluxDB on purpose.
 //!
-//! Each rule has a row in `docs/compatibility.md`, with the rule's ID as its anchor; a test keeps the two in sync.
+//! Each rule has a row in `docs/reference/compatibility.md`, with the rule's ID as its anchor; a test keeps the two in sync.
 //! Some rows have no rule, because they cannot be recognized from a single response. These cover the later effects of
 //! continuous queries and subscriptions, and the state after a `DELETE`, which just looks like missing points.
 
@@ -17,7 +17,7 @@ pub(crate) use show::SERIES_OF_OTHER_POLICIES;
 /// A rule that recognizes one harmless difference.
 #[derive(Debug, Serialize)]
 pub struct HarmlessRule {
-    /// The anchor of its row in `docs/compatibility.md`.
+    /// The anchor of its row in `docs/reference/compatibility.md`.
     pub id: &'static str,
     #[serde(rename = "sentence")]
     pub description: &'static str,
@@ -35,7 +35,7 @@ impl HarmlessRule {
     /// The page that describes the difference.
     #[must_use]
     pub fn link(&self) -> String {
-        format!("docs/compatibility.md#{}", self.id)
+        format!("docs/reference/compatibility.md#{}", self.id)
     }
 }
 
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn rule_ids_match_compatibility_page_anchors() {
-        let page = include_str!("../../../../../docs/compatibility.md");
+        let page = include_str!("../../../../../docs/reference/compatibility.md");
         let anchors = page.split("<a id=\"").skip(1);
         let anchors: Vec<&str> = anchors.filter_map(|rest| rest.split('"').next()).collect();
         let ids: Vec<&str> = rules().map(|rule| rule.id).collect();
