@@ -81,7 +81,7 @@ test("the scripts of the previous version's form open in the form, which writes 
 })
 
 test("the manual's three alerts open in the form", () => {
-  const blocks = readFileSync('../docs/alerts.md', 'utf8').matchAll(/cat >\w+\.flux <<'END'\n(.*?)END/gs)
+  const blocks = readFileSync('../docs/reference/alerts.md', 'utf8').matchAll(/cat >\w+\.flux <<'END'\n(.*?)END/gs)
   const alerts = [...blocks].map(([, script = '']) => script).filter((script) => !script.includes('alert.test('))
   const definitions = alerts.map(readDefinition)
   deepEqual(

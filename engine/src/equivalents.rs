@@ -1,6 +1,6 @@
 //! What to write for the forms of other dialects that ClickHouse refuses.
 //!
-//! Errors and the table in docs/sql-dialect.md both come from `EQUIVALENTS`.
+//! Errors and the table in docs/reference/sql-dialect.md both come from `EQUIVALENTS`.
 
 use sql_protocol::EngineError;
 use sql_syntax::{Token, TokenKind, tokenize};
@@ -135,7 +135,10 @@ mod tests {
     #[test]
     fn manual_has_the_table_of_equivalents() {
         const HEADER: &str = "| Form | Write |\n|---|---|\n";
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/sql-dialect.md");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../docs/reference/sql-dialect.md"
+        );
         let page = std::fs::read_to_string(path).unwrap();
         let (before, rest) = page.split_once(HEADER).unwrap();
         let (table, after) = rest.split_once("\n\n").unwrap();

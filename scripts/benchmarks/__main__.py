@@ -1,4 +1,4 @@
-"""Runs the parts that BENCH_ONLY names, or all, writes the report, and updates docs/benchmarks.md."""
+"""Runs the parts that BENCH_ONLY names, or all, writes the report, and updates docs/reference/benchmarks.md."""
 
 import os
 import pathlib
@@ -101,7 +101,7 @@ def main():
     context = Context(pathlib.Path(os.environ["BENCH_CACHE"]))
     document = os.environ.get("BENCH_DOCUMENT", page.DEFAULT_REPORT)
     # The page cannot hold the full tables, so naming it means the default.
-    if document == "docs/benchmarks.md":
+    if document == "docs/reference/benchmarks.md":
         document = page.DEFAULT_REPORT
     scope = ["measured without the rest of the suite"] if os.environ.get("BENCH_ONLY") else []
     failures = []

@@ -1,4 +1,4 @@
-"""Copies selected figures from the full report into the tables of docs/benchmarks.md.
+"""Copies selected figures from the full report into the tables of docs/reference/benchmarks.md.
 
     PYTHONPATH=scripts python3 -m benchmarks.page REPORT [PART...]   copies these parts, or all that the report has
 
@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from .selection import SELECTIONS
 from .tables import MissingError, ReportPart, Row, format_row, parse_rows, split_at_block
 
-PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/benchmarks.md"
+PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/reference/benchmarks.md"
 DEFAULT_REPORT = "bench/report.md"
 
 WITH_VICTORIA_METRICS = ("Part", "Figure", "HyperbyteDB", "InfluxDB", "Ratio", "VictoriaMetrics", "Ratio")

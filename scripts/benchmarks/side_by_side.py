@@ -139,7 +139,7 @@ def timed_query(connection: http.client.HTTPConnection, statement: str) -> tuple
 def comparable_series(body: bytes) -> list[dict[str, Any]]:
     all_series: list[dict[str, Any]] = json.loads(body)["results"][0].get("series", [])
     for series in all_series:
-        # InfluxDB 1.6 sets this on complete results of more than 10,000 rows (docs/compatibility.md).
+        # InfluxDB 1.6 sets this on complete results of more than 10,000 rows (docs/reference/compatibility.md).
         series.pop("partial", None)
         # Points of different series with the same time have no defined order.
         if "tags" not in series:

@@ -1,5 +1,5 @@
-"""The figures that people read first, taken from the tables of docs/benchmarks.md: those of the
-README, and those of docs/sizing.md. A figure is written in no other way, so that none stays behind.
+"""The figures that people read first, taken from the tables of docs/reference/benchmarks.md: those of the
+README, and those of docs/reference/sizing.md. A figure is written in no other way, so that none stays behind.
 
     PYTHONPATH=scripts python3 -m benchmarks.summary           writes them
     PYTHONPATH=scripts python3 -m benchmarks.summary --check   fails when one is not what the tables say
@@ -27,7 +27,7 @@ class Tables:
         for cells in parse_rows(self.text):
             if cells[0] == f"`{part}`" and cells[1].startswith(row):
                 return cells[1:]
-        raise SystemExit(f"docs/benchmarks.md: the part {part} has no row {row!r}")
+        raise SystemExit(f"docs/reference/benchmarks.md: the part {part} has no row {row!r}")
 
     def cell(self, part, row, column=1):
         return self.cells(part, row)[column]
@@ -41,7 +41,7 @@ class Tables:
         for parts, description in read_block(self.text, "runs"):
             if f"`{part}`" in parts.split(", "):
                 return description
-        raise SystemExit(f"docs/benchmarks.md: the table of runs lacks the part {part}")
+        raise SystemExit(f"docs/reference/benchmarks.md: the table of runs lacks the part {part}")
 
 
 def millions(number):
@@ -67,7 +67,7 @@ def headlines(t):
     # Parts that were measured separately can differ in their build and their machine.
     comparisons = dict.fromkeys(comparison(t.run(part)) for part in HEADLINE_PARTS)
     return [
-        f"[The benchmarks](docs/benchmarks.md) compare {', and '.join(comparisons)}:",
+        f"[The benchmarks](docs/reference/benchmarks.md) compare {', and '.join(comparisons)}:",
         "",
         f"- Writes in batches of 5,000 lines: {millions(t.number('ingest', 'Batched writes'))} rows of 10 fields per second, {times(ingest)} as fast.",
         f"  Writes of single lines are {times(single)} as fast.",
@@ -82,7 +82,7 @@ def comparison(run: str) -> str:
     """Says which build a run has compared with which InfluxDB, and on what machine."""
     match = re.search(r"hyperbytedb \S+ \(([^)]+)\), InfluxDB v(\d+\.\d+\.\d+).* (\d+) cores \(", run)
     if not match:
-        raise SystemExit(f"docs/benchmarks.md: the run {run!r} lacks its build, InfluxDB's version or the cores")
+        raise SystemExit(f"docs/reference/benchmarks.md: the run {run!r} lacks its build, InfluxDB's version or the cores")
 
     build, version, cores = match.groups()
     return f"HyperbyteDB ({build}) with\nInfluxDB {version} on the same machine with {cores} cores"
@@ -98,9 +98,9 @@ def current_influxdb(text: str) -> list[str]:
     load = ratios.get("load, plain bodies")
     queries = [ratio for name, ratio in ratios.items() if not name.startswith("load")]
     if not (date and commit and load and queries):
-        raise SystemExit("docs/benchmarks.md: 'Against current versions' lacks InfluxDB's date, our commit, the load or the queries")
+        raise SystemExit("docs/reference/benchmarks.md: 'Against current versions' lacks InfluxDB's date, our commit, the load or the queries")
     return [
-        f"Against InfluxDB's `master-1.x` branch of {date.group(1)}, [TSBS](docs/benchmarks.md#against-current-versions) measured",
+        f"Against InfluxDB's `master-1.x` branch of {date.group(1)}, [TSBS](docs/reference/benchmarks.md#against-current-versions) measured",
         f"uncompressed writes {load:.1f} times as fast, and queries {min(queries):.1f} to {max(queries):.0f} times as fast.",
         f"That run was recorded in commit {commit.group(1)}.",
     ]
@@ -122,9 +122,9 @@ def sizing(t):
 
 def rewritten(root):
     """The pages with today's figures."""
-    document = root / "docs/benchmarks.md"
+    document = root / "docs/reference/benchmarks.md"
     tables = Tables(document.read_text(encoding="utf-8"))
-    for path, figures in [(root / "README.md", headlines), (root / "docs/sizing.md", sizing)]:
+    for path, figures in [(root / "README.md", headlines), (root / "docs/reference/sizing.md", sizing)]:
         text = path.read_text(encoding="utf-8")
         if text.count(BEGIN) != 1 or text.count(END) != 1:
             raise SystemExit(f"{path} lacks the marks {BEGIN} and {END}")
@@ -141,7 +141,7 @@ def main(arguments):
             if "--check" not in arguments:
                 path.write_text(wanted, encoding="utf-8")
     if stale and "--check" in arguments:
-        raise SystemExit(f"{', '.join(stale)}: figures are not those of docs/benchmarks.md (python3 -m benchmarks.summary)")
+        raise SystemExit(f"{', '.join(stale)}: figures are not those of docs/reference/benchmarks.md (python3 -m benchmarks.summary)")
 
 
 if __name__ == "__main__":

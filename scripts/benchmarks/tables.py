@@ -1,4 +1,4 @@
-"""Parses the marked blocks and Markdown tables of the full report and of docs/benchmarks.md."""
+"""Parses the marked blocks and Markdown tables of the full report and of docs/reference/benchmarks.md."""
 
 import re
 from dataclasses import dataclass, replace

@@ -5,7 +5,7 @@
 
 The package `fuzzer` makes the data and the statements and compares the answers.
 This script starts the node, brings the data where a placement wants it, and tells
-the differences that docs/compatibility.md lists (differences.json) from faults. Every
+the differences that docs/reference/compatibility.md lists (differences.json) from faults. Every
 placement sees the same statements, with other decorations. It ends with status 1 when a difference is not listed, or
 when half of the statements or fewer gave rows.
 

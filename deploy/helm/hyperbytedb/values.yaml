@@ -1,4 +1,4 @@
-# docs/kubernetes.md describes how to install, scale and restore a release.
+# docs/cluster/kubernetes.md describes how to install, scale and restore a release.
 
 # The name of the StatefulSet and of the client Service. Empty = derived from the name of the release.
 fullnameOverride: ""
@@ -53,7 +53,7 @@ s3:
   # A Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Empty = the role of the service account.
   existingSecret: ""
 
-# Each entry has a `port` and any other keys of its section in docs/configuration.md, for example
+# Each entry has a `port` and any other keys of its section in docs/reference/configuration.md, for example
 # `udp: [{port: 8089, database: proxmox}]`. These three kinds of listener accept points without credentials.
 listeners:
   udp: []
@@ -63,7 +63,7 @@ listeners:
     enabled: false
     port: 8123
 
-# Further settings of docs/configuration.md, for example `query: {max_select_buckets: 10000}`. They are stored in a
+# Further settings of docs/reference/configuration.md, for example `query: {max_select_buckets: 10000}`. They are stored in a
 # ConfigMap, so pass secrets with extraEnv instead.
 config: {}
 

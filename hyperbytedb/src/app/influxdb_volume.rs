@@ -216,7 +216,7 @@ impl MigrationAdvice {
              \x20   docker compose run --rm --user root --entrypoint hyperbytedb SERVICE {arguments}\n\n\
              Then start this node with these variables:\n\n{}\n\
              To start empty instead, give the node directories of its own and set {IGNORE_VARIABLE}=true. See \
-             docs/drop-in.md",
+             docs/reference/drop-in.md",
             node_variables(target, *is_v2)
         )
     }

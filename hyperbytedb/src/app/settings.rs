@@ -17,7 +17,7 @@ use crate::http::request_class;
 
 /// The lower bound of the default concurrency limit. It is this high because hundreds of clients that each send a
 /// single line are common, and a request costs a third more if it waits in the request queue than if it waits in the
-/// WAL's group commit (`docs/benchmarks.md`, small writes).
+/// WAL's group commit (`docs/reference/benchmarks.md`, small writes).
 const MIN_CONCURRENT_REQUESTS: usize = 256;
 /// The number of requests that may be queued for each running one.
 const QUEUED_PER_RUNNING: usize = 8;

@@ -28,7 +28,7 @@ pub struct Route {
     pub duty: Option<Duty>,
     /// InfluxDB's counter for requests to this route.
     pub counter: Option<fn(&Statistics) -> &Counter>,
-    /// The route's description in docs/http.md.
+    /// The route's description in docs/reference/http.md.
     pub description: &'static str,
     /// Shell commands that a test runs against a standalone node; empty if there is no example.
     pub example: &'static str,

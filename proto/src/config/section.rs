@@ -1,5 +1,5 @@
 //! Sections of the configuration. Each key is declared once, with its type, its default and its description;
-//! `docs/configuration.md` is generated from these declarations.
+//! `docs/reference/configuration.md` is generated from these declarations.
 
 /// A key and its description.
 #[derive(Debug, Clone, Copy)]

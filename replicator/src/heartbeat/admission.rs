@@ -9,7 +9,7 @@ use crate::node::Node;
 /// The steps by which a node outside a cluster brings its points in. Joining discards what a node has.
 pub const KEEP_POINTS: &str = "stop that node, move its directories aside, restart it in the cluster with empty ones, \
     and add its points with `hyperbytedb restore --merge --from OLD_DIRECTORIES` (\"Bring a node back\" in \
-    docs/membership.md)";
+    docs/cluster/membership.md)";
 
 /// Checks whether this node may communicate with the sender of a heartbeat.
 ///

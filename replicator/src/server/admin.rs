@@ -194,7 +194,7 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// The section of `docs/metrics.md` about the replicator.
+/// The section of `docs/reference/metrics.md` about the replicator.
 #[must_use]
 pub fn metrics_markdown() -> String {
     let mut text = String::from(
@@ -398,7 +398,7 @@ mod tests {
     /// `HYPERBYTEDB_WRITE_DOCS=1 cargo test --release --workspace` updates the section.
     #[test]
     fn metrics_documentation_matches_table() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/metrics.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/metrics.md");
         let content = std::fs::read_to_string(path).unwrap();
         let (preamble, section) = content.split_once("\n## Replicator\n").unwrap();
         if std::env::var_os("HYPERBYTEDB_WRITE_DOCS").is_some() {

@@ -247,7 +247,7 @@ impl ClusterNode {
         command
     }
 
-    /// Empties the node, as "Bring a node back" in `docs/membership.md` says. Returns the arguments of the merge that
+    /// Empties the node, as "Bring a node back" in `docs/cluster/membership.md` says. Returns the arguments of the merge that
     /// reads its old data.
     pub fn move_data_aside(&mut self) -> String {
         self.kill();

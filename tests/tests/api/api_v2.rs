@@ -434,8 +434,8 @@ fn routes_hide_database_existence_from_unauthorized_user() {
                  GRANT+ALL+ON+mine+TO+guest";
     let response = post(&node, &format!("/query?u=root&p=x&{setup}"), "").text();
     assert!(!response.contains("error"), "{response}");
-    let manual =
-        std::fs::read_to_string(process_tests::tests_path("../docs/http.md")).expect("routes");
+    let manual = std::fs::read_to_string(process_tests::tests_path("../docs/reference/http.md"))
+        .expect("routes");
     let mut requests = Vec::new();
     for path in manual.lines().filter_map(|line| line.strip_prefix("## ")) {
         // The responses of these routes change over time.

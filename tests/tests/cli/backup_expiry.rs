@@ -96,7 +96,7 @@ fn node_of_the_recovery_drill_returns_expired_points_even_after_the_hold() {
         assert!(succeeded, "{output}");
         sandbox
     };
-    let blocks = page_blocks("docs/backup.md");
+    let blocks = page_blocks("docs/reference/backup.md");
     let config = blocks
         .iter()
         .find(|block| block.is_tagged("toml drill"))

@@ -201,7 +201,7 @@ fn help_and_errors_hide_url_passwords() {
     }
 }
 
-/// docs/command-line.md lists the exit codes. Exit code 5 is tested in `cluster.rs`.
+/// docs/reference/command-line.md lists the exit codes. Exit code 5 is tested in `cluster.rs`.
 #[test]
 fn exit_codes_match_documentation() {
     let sandbox = Sandbox::new();

@@ -22,7 +22,7 @@ struct Proxy {
 impl Proxy {
     /// Uses the manual's configuration with the cluster's addresses, after `adapt` has changed it.
     fn start(cluster: &Cluster, adapt: impl Fn(&str) -> String) -> Self {
-        let blocks = page_blocks("docs/clustering.md");
+        let blocks = page_blocks("docs/cluster/clustering.md");
         let block = blocks
             .iter()
             .find(|block| block.is_tagged("haproxy"))

@@ -182,7 +182,7 @@ fn points_of_a_half_alive_member_stop_a_drop_cause_a_warning_and_survive_its_rem
         "has yet to deliver",
     );
 
-    // These are the steps of "A node that is half alive" in docs/membership.md.
+    // These are the steps of "A node that is half alive" in docs/cluster/membership.md.
     let export = leader.sandbox.path().join("d.lp");
     let mute = &mut fault.cluster.nodes[fault.mute];
     mute.run(&format!("export --db d --out {} {ca}", export.display()));

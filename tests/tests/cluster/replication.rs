@@ -69,7 +69,7 @@ fn writes_and_deletes_replicate_to_all_nodes() {
     });
 }
 
-/// Demonstrates the consistency limits described in docs/clustering.md, as seen by a user who assumes stronger
+/// Demonstrates the consistency limits described in docs/cluster/clustering.md, as seen by a user who assumes stronger
 /// guarantees.
 #[test]
 fn stale_reads_and_lost_updates_occur_as_documented() {

@@ -247,7 +247,7 @@ fn run_all<S: ServiceRunner>(services: S, inspect: impl FnOnce(&S)) {
 
 /// Starts a single node from `image` as the manual does, runs `check`, and removes the node.
 fn check_single_node(containers: &DockerRunner, image: &str, check: impl FnOnce(sql::Shell)) {
-    let blocks = page_blocks("docs/containers.md");
+    let blocks = page_blocks("docs/reference/containers.md");
     let block = blocks.iter().find(|block| block.is_tagged("sh docker"));
     let (run, rest) = block.unwrap().text.split_once('\n').unwrap();
     let run = run.strip_suffix(" hyperbytedb").unwrap();
@@ -260,7 +260,7 @@ fn check_single_node(containers: &DockerRunner, image: &str, check: impl FnOnce(
 
 /// Backs up the node of [`check_single_node`] as the manual does, drops its database, and restores the node.
 fn check_backup_and_restore(shell: sql::Shell) {
-    let blocks = page_blocks("docs/containers.md");
+    let blocks = page_blocks("docs/reference/containers.md");
     let tagged_text = |words: &str| -> String {
         let tagged = blocks.iter().filter(|block| block.is_tagged(words));
         tagged.map(|block| block.text.as_str()).collect()
@@ -284,10 +284,10 @@ fn check_backup_and_restore(shell: sql::Shell) {
     assert!(points.contains("12345.5"), "{points}");
 }
 
-/// A page that messages cite can be read without a running node, with the command of `docs/install.md`.
+/// A page that messages cite can be read without a running node, with the command of `docs/reference/install.md`.
 fn check_manual(containers: &DockerRunner) {
     let page = containers
-        .shell("docker run --rm hyperbytedb cat /usr/share/doc/hyperbytedb/docs/damage.md");
+        .shell("docker run --rm hyperbytedb cat /usr/share/doc/hyperbytedb/docs/repair/damage.md");
     assert!(page.contains("# A data file is corrupt\n"), "{page}");
 }
 

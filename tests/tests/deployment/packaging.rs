@@ -52,7 +52,7 @@ fn tarball_is_reproducible_and_relocatable_in_namespace() {
     // Follows the manual on an otherwise empty system.
     let shell = IsolatedShell::create();
     std::fs::copy(&file, shell.path().join(file.file_name().unwrap())).unwrap();
-    let blocks = page_blocks("docs/install.md");
+    let blocks = page_blocks("docs/reference/install.md");
     let block = blocks
         .iter()
         .find(|block| block.is_tagged("sh tarball"))
@@ -119,7 +119,7 @@ fn publish_repository(checkout: &Checkout) {
     );
 }
 
-/// `docs/building.md`: installs the packages from a web server.
+/// `docs/reference/building.md`: installs the packages from a web server.
 fn install_from_repository(checkout: &Checkout, root: &Path) {
     publish_repository(checkout);
     let machine = MachineGroup::boot(root, 1);
@@ -133,7 +133,7 @@ fn install_from_repository(checkout: &Checkout, root: &Path) {
         "echo 10.0.0.254 packages.example >>/etc/hosts; mkdir -p /etc/apt/keyrings; \
          curl --silent --retry 50 --retry-connrefused --retry-delay 0 http://packages.example >/dev/null",
     );
-    let blocks = page_blocks("docs/building.md");
+    let blocks = page_blocks("docs/reference/building.md");
     let block = blocks.iter().find(|block| block.is_tagged("sh repository"));
     let _installed = machine.run(1, &block.unwrap().text);
     // The engine is installed as a recommended package, and brings its library.
@@ -164,9 +164,9 @@ fn copy_packages(package_files: &[PathBuf], root: &Path) {
     run_in_chroot(root, repack_script);
 }
 
-/// `docs/install.md` and `docs/upgrade.md`: installs, upgrades, downgrades and removes the packages.
+/// `docs/reference/install.md` and `docs/reference/upgrade.md`: installs, upgrades, downgrades and removes the packages.
 fn check_package_lifecycle(root: &Path) {
-    let pages = ["docs/install.md", "docs/upgrade.md"].map(page_blocks);
+    let pages = ["docs/reference/install.md", "docs/reference/upgrade.md"].map(page_blocks);
     let blocks: Vec<&CodeBlock> = pages
         .iter()
         .flatten()
@@ -220,7 +220,7 @@ fn check_package_lifecycle(root: &Path) {
     );
 }
 
-/// `docs/install.md`: sets up a service from the tarball.
+/// `docs/reference/install.md`: sets up a service from the tarball.
 fn install_from_tarball(dist_dir: &Path, root: &Path) {
     let unpacked = root.join("root/unpacked");
     std::fs::create_dir(&unpacked).unwrap();
@@ -231,15 +231,15 @@ fn install_from_tarball(dist_dir: &Path, root: &Path) {
     let mut copy = Command::new("cp");
     tools::run(copy.arg("-r").arg(units).arg(&unpacked));
     let machine = MachineGroup::boot(root, 1);
-    let blocks = page_blocks("docs/install.md");
+    let blocks = page_blocks("docs/reference/install.md");
     let block = blocks.iter().find(|block| block.is_tagged("sh service"));
     let commands = format!("cd unpacked; {}\nhyperbytedb health", block.unwrap().text);
     assert!(machine.run(1, &commands).contains("ready for queries"));
     std::fs::remove_dir_all(unpacked).unwrap();
 }
 
-/// The manual's first pages in order, with the nightly job of `docs/backup.md`. [`check_package_lifecycle`] follows
-/// `docs/install.md`.
+/// The manual's first pages in order, with the nightly job of `docs/reference/backup.md`. [`check_package_lifecycle`] follows
+/// `docs/reference/install.md`.
 fn check_first_pages(root: &Path) {
     let machine = MachineGroup::boot(root, 1);
     let config = machine.run(1, "cat /etc/hyperbytedb/node.toml");
@@ -253,16 +253,16 @@ fn check_first_pages(root: &Path) {
         stop: "systemctl stop hyperbytedb",
     };
     let pages = [
-        "concepts",
-        "clients",
-        "security",
-        "backup",
-        "operating",
-        "moving",
+        "reference/concepts",
+        "reference/clients",
+        "reference/security",
+        "reference/backup",
+        "reference/operating",
+        "reference/moving",
     ];
     packages.follow(&pages, |steps| machine.run(1, steps));
 
-    let blocks = page_blocks("docs/backup.md");
+    let blocks = page_blocks("docs/reference/backup.md");
     let job = blocks.iter().find(|block| block.is_tagged("cron")).unwrap();
     // Five fields give the schedule.
     let user_and_command = job.text.splitn(6, ' ').nth(5).unwrap();
@@ -276,11 +276,11 @@ fn check_first_pages(root: &Path) {
     assert!(output.contains("all checksums match"), "{output}");
 }
 
-/// `docs/clustering.md`, including the load balancer in front of the nodes, `docs/membership.md` and
-/// `docs/cluster-damage.md`.
+/// `docs/cluster/clustering.md`, including the load balancer in front of the nodes, `docs/cluster/membership.md` and
+/// `docs/cluster/cluster-damage.md`.
 fn check_cluster_setup(root: &Path) {
     let machines = MachineGroup::boot(root, 4);
-    let blocks = page_blocks("docs/clustering.md");
+    let blocks = page_blocks("docs/cluster/clustering.md");
     let proxy_index = blocks
         .iter()
         .position(|block| block.is_tagged("haproxy"))
@@ -304,7 +304,7 @@ fn check_cluster_setup(root: &Path) {
                   sudo -u hyperbytedb hyperbytedb backup --to /var/backups/hyperbytedb";
     let _output = machines.run(1, backup);
 
-    let membership = page_blocks("docs/membership.md");
+    let membership = page_blocks("docs/cluster/membership.md");
     let return_index = membership
         .iter()
         .position(|block| block.text.contains("old-data-"))
@@ -317,7 +317,7 @@ fn check_cluster_setup(root: &Path) {
     let _stopped = machines.run(4, "systemctl stop hyperbytedb hyperbytedb-replicator");
     machines.run_blocks(&blocks[proxy_index..]);
 
-    let blocks = page_blocks("docs/cluster-damage.md");
+    let blocks = page_blocks("docs/cluster/cluster-damage.md");
     let mut recipes = recipes(&blocks);
     // A disk of its own can be neither renamed nor removed.
     let mount = "cd /var/lib; mkdir hyperbytedb/lost+found; mount --bind hyperbytedb hyperbytedb";

@@ -37,7 +37,7 @@ pub fn check_missing_engine(client: Shell) {
     assert_eq!(status, 501, "{body}");
     let error = body["error"].as_str().unwrap();
     assert!(
-        error.contains("hyperbytedb-engine") && error.contains("docs/install.md"),
+        error.contains("hyperbytedb-engine") && error.contains("docs/reference/install.md"),
         "{error}"
     );
 }

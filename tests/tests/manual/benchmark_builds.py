@@ -56,7 +56,7 @@ class BenchmarkBuilds(unittest.TestCase):
 
         self.assertEqual(
             headline_for(runs),
-            "[The benchmarks](docs/benchmarks.md) compare HyperbyteDB (new) with InfluxDB 1.6.7 "
+            "[The benchmarks](docs/reference/benchmarks.md) compare HyperbyteDB (new) with InfluxDB 1.6.7 "
             "on the same machine with 2 cores:",
         )
 

@@ -1,4 +1,4 @@
-"""Tests how figures get from a report into docs/benchmarks.md. `figures.rs` runs this file."""
+"""Tests how figures get from a report into docs/reference/benchmarks.md. `figures.rs` runs this file."""
 
 import contextlib
 import io

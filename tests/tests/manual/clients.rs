@@ -1,4 +1,4 @@
-//! `docs/clients.md`: runs the examples for the published libraries. Each code fence names a language and says `run`.
+//! `docs/reference/clients.md`: runs the examples for the published libraries. Each code fence names a language and says `run`.
 
 use std::fs;
 
@@ -43,7 +43,7 @@ fn example_command(
 #[test]
 fn library_examples_work_in_namespace() {
     let shell = IsolatedShell::create();
-    let blocks = page_blocks("docs/clients.md");
+    let blocks = page_blocks("docs/reference/clients.md");
     let commands: Vec<String> = blocks
         .iter()
         .enumerate()

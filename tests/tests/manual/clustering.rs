@@ -1,4 +1,4 @@
-//! `docs/clustering.md`: the cluster on one machine.
+//! `docs/cluster/clustering.md`: the cluster on one machine.
 
 use process_tests::manual::{IsolatedShell, assert_output_matches, page_blocks};
 
@@ -13,7 +13,7 @@ const USE_AND_STOP: &str = "
 
 #[test]
 fn three_nodes_beside_a_single_one_replicate_a_write_in_namespace() {
-    let blocks = page_blocks("docs/clustering.md");
+    let blocks = page_blocks("docs/cluster/clustering.md");
     let recipe = blocks
         .iter()
         .find(|block| block.is_tagged("sh local-cluster"))

@@ -288,7 +288,7 @@ fn help_and_installation_page_name_the_directory_of_the_packaged_manual() {
 
     for text in [
         help,
-        read("docs/install.md"),
+        read("docs/reference/install.md"),
         read("scripts/package"),
         read("Dockerfile"),
     ] {
@@ -305,10 +305,13 @@ fn every_command_is_documented() {
         .filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
     let names: Vec<&str> = names.filter(|name| !["", "help"].contains(name)).collect();
     assert!(names.len() > 15, "{help}");
-    let path = process_tests::tests_path("../docs/command-line.md");
+    let path = process_tests::tests_path("../docs/reference/command-line.md");
     let text = fs::read_to_string(path).expect("a file of the repository");
     for name in names {
         let command = format!("`hyperbytedb {name}");
-        assert!(text.contains(&command), "docs/command-line.md: no {name}");
+        assert!(
+            text.contains(&command),
+            "docs/reference/command-line.md: no {name}"
+        );
     }
 }

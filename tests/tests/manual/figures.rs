@@ -1,4 +1,4 @@
-//! Checks that quoted performance figures match the tables of `docs/benchmarks.md`, which are their only source.
+//! Checks that quoted performance figures match the tables of `docs/reference/benchmarks.md`, which are their only source.
 
 use std::process::Command;
 

@@ -15,13 +15,14 @@ mod proxies;
 mod readme;
 
 use process_tests::manual::{IsolatedShell, duckdb, page_blocks};
+use process_tests::node::find_files;
 
-/// The names of all pages in `docs/`.
+/// The names of all pages in `docs/` and its folders.
 fn pages() -> Vec<String> {
-    let entries = std::fs::read_dir(process_tests::tests_path("../docs")).unwrap();
-    let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
-    let pages = names.filter(|name| name.ends_with(".md"));
-    pages.map(|name| format!("docs/{name}")).collect()
+    let root = process_tests::tests_path("..");
+    let files = find_files(&root.join("docs"), ".md");
+    let names = files.iter().map(|file| file.strip_prefix(&root).unwrap());
+    names.map(|name| name.display().to_string()).collect()
 }
 
 /// Runs the blocks marked `sh run` in order, with a new node for each page.

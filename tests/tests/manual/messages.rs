@@ -1,4 +1,4 @@
-//! The messages quoted in `docs/troubleshooting.md` must exist in the programs, and so must the pages and sections
+//! The messages quoted in `docs/repair/troubleshooting.md` must exist in the programs, and so must the pages and sections
 //! that the programs name.
 
 use std::fs;
@@ -35,7 +35,10 @@ fn read_source(file: &Path) -> String {
 
 #[test]
 fn quoted_messages_exist_in_sources() {
-    let page = fs::read_to_string(process_tests::tests_path("../docs/troubleshooting.md")).unwrap();
+    let page = fs::read_to_string(process_tests::tests_path(
+        "../docs/repair/troubleshooting.md",
+    ))
+    .unwrap();
     let sources = read_all_sources();
     let mut message_count = 0;
     let mut missing = Vec::new();
@@ -64,7 +67,7 @@ fn page_at_start(text: &str) -> Option<&str> {
     rest.starts_with(".md").then_some(name)
 }
 
-/// The heading that a string literal names before a `docs/`, as in `see "Orphans" in docs/damage.md`.
+/// The heading that a string literal names before a `docs/`, as in `see "Orphans" in docs/repair/damage.md`.
 fn heading_at_end(text: &str) -> Option<&str> {
     let (_, heading) = text.strip_suffix("\\\" in ")?.rsplit_once("\\\"")?;
     Some(heading)

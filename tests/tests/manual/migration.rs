@@ -1,4 +1,4 @@
-//! `docs/from-influxdb.md`: the migrations from a stopped and from a running InfluxDB to a node, exactly as written.
+//! `docs/reference/from-influxdb.md`: the migrations from a stopped and from a running InfluxDB to a node, exactly as written.
 
 use process_tests::manual::{IsolatedShell, page_blocks};
 use process_tests::tools;
@@ -34,7 +34,7 @@ const CHECK_SCRIPT: &str = "
 
 /// The page's blocks with these tags, adapted to the test's addresses and directories.
 fn steps(tags: &str) -> Vec<String> {
-    let blocks = page_blocks("docs/from-influxdb.md");
+    let blocks = page_blocks("docs/reference/from-influxdb.md");
     let steps = blocks.iter().filter(|block| block.is_tagged(tags));
     steps
         .map(|block| {

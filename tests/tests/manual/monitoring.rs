@@ -1,4 +1,4 @@
-//! `docs/operating.md`: the scrape configuration for Prometheus.
+//! `docs/reference/operating.md`: the scrape configuration for Prometheus.
 
 use std::fs;
 use std::process::Command;
@@ -9,7 +9,7 @@ use process_tests::tools;
 #[test]
 fn scrape_config_is_valid_and_has_jobs_used_by_alerts() {
     let promtool = tools::find_program("promtool", "prometheus");
-    let blocks = page_blocks("docs/operating.md");
+    let blocks = page_blocks("docs/reference/operating.md");
     let block = blocks
         .iter()
         .find(|block| block.is_tagged("yaml prometheus"))

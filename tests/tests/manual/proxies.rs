@@ -1,4 +1,4 @@
-//! `docs/security.md`: proxies in front of a node must pass the requests of clients.
+//! `docs/reference/security.md`: proxies in front of a node must pass the requests of clients.
 
 use std::fs;
 
@@ -22,7 +22,7 @@ const REQUESTS: &str = "
 fn check_proxy(name: &str, adapt_config: impl Fn(&str) -> String, start_command: &str) {
     tools::find_program(name, name);
     let shell = IsolatedShell::create();
-    let blocks = page_blocks("docs/security.md");
+    let blocks = page_blocks("docs/reference/security.md");
     let block = blocks.iter().find(|block| block.is_tagged(name)).unwrap();
     fs::write(shell.path().join("proxy.conf"), adapt_config(&block.text)).unwrap();
     let output = shell.run_with_node(&format!("{SETUP_SCRIPT}\n{start_command}\n{REQUESTS}"));

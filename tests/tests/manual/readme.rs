@@ -64,16 +64,20 @@ fn quick_start_works_in_fresh_clone_in_namespace() {
 #[test]
 fn first_six_pages_work_in_order_after_make_run_in_namespace() {
     follow_in_clone(&[
-        "concepts",
-        "install",
-        "clients",
-        "security",
-        "backup",
-        "operating",
+        "reference/concepts",
+        "reference/install",
+        "reference/clients",
+        "reference/security",
+        "reference/backup",
+        "reference/operating",
     ]);
 }
 
 #[test]
 fn backups_and_operation_work_for_a_reader_who_skips_security_in_namespace() {
-    follow_in_clone(&["concepts", "backup", "operating"]);
+    follow_in_clone(&[
+        "reference/concepts",
+        "reference/backup",
+        "reference/operating",
+    ]);
 }

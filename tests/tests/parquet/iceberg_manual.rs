@@ -1,4 +1,4 @@
-//! Runs the examples of docs/iceberg.md. Only the addresses, the bucket and its keys are replaced.
+//! Runs the examples of docs/reference/iceberg.md. Only the addresses, the bucket and its keys are replaced.
 
 mod trino;
 mod trino_cluster;
@@ -26,7 +26,7 @@ fn expected_maxima() -> Value {
 
 /// The page's code blocks with these tags.
 fn blocks(tags: &str) -> Vec<String> {
-    let blocks = page_blocks("docs/iceberg.md").into_iter();
+    let blocks = page_blocks("docs/reference/iceberg.md").into_iter();
     let tagged = blocks.filter(|block| block.is_tagged(tags));
     let texts: Vec<String> = tagged.map(|block| block.text).collect();
     assert!(!texts.is_empty(), "the page has no block `{tags}`");

@@ -7,8 +7,10 @@ use process_tests::{Client, Sandbox, tools};
 
 /// The example program for a language in the documentation.
 fn example_program(language: &str) -> String {
-    let text =
-        fs::read_to_string(process_tests::tests_path("../docs/columnar-msgpack.md")).unwrap();
+    let text = fs::read_to_string(process_tests::tests_path(
+        "../docs/reference/columnar-msgpack.md",
+    ))
+    .unwrap();
     let (_, rest) = text.split_once(&format!("```{language}\n")).unwrap();
     rest.split_once("\n```").unwrap().0.to_string()
 }

@@ -74,7 +74,7 @@ fn exposed_metrics_match_documentation() {
     let node = sandbox.start();
     generate_activity(&node);
     let mut documented: BTreeMap<String, String> =
-        fs::read_to_string(process_tests::tests_path("../docs/metrics.md"))
+        fs::read_to_string(process_tests::tests_path("../docs/reference/metrics.md"))
             .unwrap()
             .split("## Replicator")
             .next()

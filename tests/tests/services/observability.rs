@@ -36,7 +36,7 @@ fn find_metrics(text: &str) -> BTreeSet<String> {
     names.map(str::to_string).collect()
 }
 
-/// Fails unless a metric is documented in `docs/metrics.md`.
+/// Fails unless a metric is documented in `docs/reference/metrics.md`.
 fn check_documented(documented: &BTreeSet<String>, name: &str, source: &str) -> Result<(), String> {
     let base_name = ["_bucket", "_sum", "_count"]
         .iter()
@@ -67,13 +67,13 @@ fn check_alert(alert: &str, tests: &str, runbook: &str) -> Result<(), String> {
     if runbook.contains(&format!("\n## {alert}\n")) {
         Ok(())
     } else {
-        Err(format!("docs/runbook.md has no section {alert}"))
+        Err(format!("docs/repair/runbook.md has no section {alert}"))
     }
 }
 
 #[test]
 fn alerts_and_dashboards_use_existing_metrics() {
-    let documented = find_metrics(&read_text("../docs/metrics.md"));
+    let documented = find_metrics(&read_text("../docs/reference/metrics.md"));
     let mut sources = vec![(
         "alerts.yml".to_string(),
         read_text("../deploy/prometheus/alerts.yml"),
@@ -98,7 +98,7 @@ fn alerts_and_dashboards_use_existing_metrics() {
 fn every_alert_has_test_and_runbook_section() {
     let rules = read_text("../deploy/prometheus/alerts.yml");
     let tests = read_text("../deploy/prometheus/alerts.test.yml");
-    let runbook = read_text("../docs/runbook.md");
+    let runbook = read_text("../docs/repair/runbook.md");
     let alerts = alert_names(&rules);
     assert!(alerts.len() > 10);
     for text in ["summary: ", "description: ", "severity: "] {

@@ -237,7 +237,7 @@ fn recipes_for_fill_in_the_manual_equal_influxql() {
     }
     sql.write(&lines);
 
-    let blocks = page_blocks("docs/sql.md");
+    let blocks = page_blocks("docs/reference/sql.md");
     let recipe = blocks.iter().find(|block| block.text.contains("WITH FILL"));
     let recipe = recipe.unwrap().text.split('"').nth(1).unwrap();
     let recipe = recipe.replace("00:03:00", "01:00:00");

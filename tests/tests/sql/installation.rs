@@ -76,9 +76,13 @@ fn node_says_what_is_missing_and_needs_no_restart_once_it_is_installed() {
     let mut sandbox = Sandbox::new();
     let directory = install_node_alone(&mut sandbox);
     let (node, sql) = start_with_database(&sandbox);
-    assert_only_sql_is_refused(&node, &sql, &["hyperbytedb-engine", "docs/install.md"]);
+    assert_only_sql_is_refused(
+        &node,
+        &sql,
+        &["hyperbytedb-engine", "docs/reference/install.md"],
+    );
     install(&binary::engine(), &directory);
-    assert_only_sql_is_refused(&node, &sql, &["libchdb.so", "docs/install.md"]);
+    assert_only_sql_is_refused(&node, &sql, &["libchdb.so", "docs/reference/install.md"]);
 
     let library = directory.join("libchdb.so");
     fs::write(&library, "an interrupted download").unwrap();

@@ -29,7 +29,7 @@ struct Replacement {
 }
 
 fn documented_replacements() -> Vec<Replacement> {
-    let page = fs::read_to_string(tests_path("../docs/sql.md")).unwrap();
+    let page = fs::read_to_string(tests_path("../docs/reference/sql.md")).unwrap();
     let (_, table) = page.split_once("\n| Zone | Use instead |").unwrap();
     table
         .lines()
@@ -138,7 +138,7 @@ fn zones_that_the_manual_omits_have_the_bundled_rules() {
 
     assert!(
         differing.is_empty(),
-        "with {versions:?}, docs/sql.md must list {differing:?}"
+        "with {versions:?}, docs/reference/sql.md must list {differing:?}"
     );
 }
 

@@ -104,7 +104,7 @@ fn tag_condition_over_all_measurements_opens_no_file_of_those_without_such_a_ser
     assert!(error.contains("/other/"), "{error}");
 }
 
-/// Follows the advice of docs/storage.md.
+/// Follows the advice of docs/reference/storage.md.
 #[test]
 fn deleted_points_stay_in_the_wal_until_a_compaction_and_a_clean_stop_remove_them() {
     const SECRET: &str = "Zq8xK2vLw9RtB4nYp7Hd";

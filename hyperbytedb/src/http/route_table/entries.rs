@@ -7,7 +7,7 @@ use super::{ClusterOperation, Route, RouteAccess, RouteAction};
 
 pub const REMOTE_WRITE_PATH: &str = "/api/v1/prom/write";
 
-/// The routes, in the order of docs/http.md.
+/// The routes, in the order of docs/reference/http.md.
 pub const ROUTES: &[Route] = &[
     Route {
         counter: Some(|statistics| &statistics.query_requests),
@@ -73,7 +73,7 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         `application/vnd.hyperbytedb.export`, which allows unsigned integers even without `write.unsigned_integers`. \
         `X-Hyperbytedb-Import` alone does not allow them in line protocol.\n\n\
         Replicators send `X-Hyperbytedb-Replicated: true`, so that the write is not replicated again. A caller \
-        that does not [count as a node](clustering.md#who-counts-as-a-node) gets 403.",
+        that does not [count as a node](../cluster/clustering.md#who-counts-as-a-node) gets 403.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/write?db=home&precision=s" --data-binary 'weather,city=Oslo temperature=3.5 1766361600'"#,
         ..Route::new("/write", "POST, OPTIONS", RouteAction::Write)
     },
@@ -93,16 +93,16 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
     Route {
         description: "Reports whether this node is ready and has lost no data. A healthy node returns 200 with the \
         status `pass`. Otherwise, the response is 503 with the status `fail` and a `message` that gives the cause and \
-        the remedy. In a cluster, `member_state` is the node's [member state](clustering.md#member-states).",
+        the remedy. In a cluster, `member_state` is the node's [member state](../cluster/clustering.md#member-states).",
         example: r#"curl --fail "$HYPERBYTEDB_URL/health""#,
         ..Route::probe("/health", "GET, HEAD, OPTIONS", RouteAction::Health)
     },
     Route {
         description: "Returns the start time and uptime of this node. It returns 503 while the node cannot store \
-        writes, its [member state](clustering.md#member-states) allows no queries, or it [lacks \
-        writes](cluster-damage.md#what-a-node-lacks) while a complete peer responds. With `allow_unjoined=true`, a \
+        writes, its [member state](../cluster/clustering.md#member-states) allows no queries, or it [lacks \
+        writes](../cluster/cluster-damage.md#what-a-node-lacks) while a complete peer responds. With `allow_unjoined=true`, a \
         node that has not joined its cluster yet counts as ready. With a duration such as `max_lag=30s`, it also \
-        returns 503 while the node [may be stale](clustering.md#a-node-that-is-cut-off) by more than that.",
+        returns 503 while the node [may be stale](../cluster/clustering.md#a-node-that-is-cut-off) by more than that.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/ready""#,
         ..Route::probe("/ready", "GET, HEAD", RouteAction::Ready)
     },
@@ -462,12 +462,12 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         duty: Some(Duty::ReadPoints),
         description: "Used by `hyperbytedb backup`. `POST` starts a backup and returns its `id` and file list. `GET` \
         with the parameters `id` and `file` downloads one of these files. `DELETE` with `id` ends the backup. The \
-        response to `POST` has a `warning` if the node [may be stale](clustering.md#a-node-that-is-cut-off).",
+        response to `POST` has a `warning` if the node [may be stale](../cluster/clustering.md#a-node-that-is-cut-off).",
         example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/backup?database=home""#,
         ..Route::for_admins("/api/v1/backup", "GET, POST, DELETE", RouteAction::Backup)
     },
     Route {
-        description: "Used by [`hyperbytedb repair`](damage.md#a-data-file-is-corrupt). A member of a cluster refuses it.\n\n\
+        description: "Used by [`hyperbytedb repair`](../repair/damage.md#a-data-file-is-corrupt). A member of a cluster refuses it.\n\n\
         | Request | Meaning |\n\
         |---|---|\n\
         | `POST` with `step=verify` | Verifies some of the local data files. Repeat it with the response's `next_id` as \
@@ -720,7 +720,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | Member | Meaning |\n\
         |---|---|\n\
         | `peers` | The result for each peer, whose `state` is `equal` if it has the same data. |\n\
-        | `missing` | [What a node lacks](cluster-damage.md#what-a-node-lacks). A peer that lacks points, but is \
+        | `missing` | [What a node lacks](../cluster/cluster-damage.md#what-a-node-lacks). A peer that lacks points, but is \
         otherwise equal, has the state `incomplete`. |\n\
         | `delivery_error` | Why new writes would not reach a peer, or not leave it. |\n\
         | `raft.problems` | Only with `flush=true`. It is empty if there is a leader, and every node votes and has \
@@ -741,7 +741,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         )
     },
     Route {
-        description: "[Removes a node](membership.md#remove-a-node) permanently. Example body: `{\"node_id\": 4}`, \
+        description: "[Removes a node](../cluster/membership.md#remove-a-node) permanently. Example body: `{\"node_id\": 4}`, \
         with `addr` as for `cluster remove-node`. Responds when the node has been removed; `warning` says \
         what may be lost. With `\"progress\": true`, it responds at once: repeat it until the response has no \
         `progress`.",
@@ -752,7 +752,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         )
     },
     Route {
-        description: "[Accepts the loss](cluster-damage.md#no-node-has-the-points) of points on all members. It \
+        description: "[Accepts the loss](../cluster/cluster-damage.md#no-node-has-the-points) of points on all members. It \
         deletes no point from any node, but S3 mirrors and exports then lose the points that the nodes lack. The body \
         is `{\"db\":\"…\",\"measurement\":\"…\"}`. `accepted` in the response lists the tables and times.",
         ..Route::for_admins(

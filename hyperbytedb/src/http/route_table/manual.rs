@@ -1,4 +1,4 @@
-//! Generates `docs/http.md` from the routes.
+//! Generates `docs/reference/http.md` from the routes.
 
 use super::ROUTES;
 
@@ -28,14 +28,14 @@ The column Access says who may reach a route while authentication is on. Most ro
 |---|---|---|
 ";
 
-/// The text of `docs/http.md`.
+/// The text of `docs/reference/http.md`.
 #[must_use]
 pub fn render_docs() -> String {
     let mut text = String::from(DOCUMENT_HEADER);
     for route in ROUTES {
-        // GitHub removes slashes and braces from the anchors of headings.
+        // GitHub removes slashes, braces and dots from the anchors of headings.
         let path = route.path;
-        let anchor = path.replace(['/', '{', '}'], "");
+        let anchor = path.replace(['/', '{', '}', '.'], "");
         let methods = route.methods;
         let access = route.access.description();
         text.push_str(&format!(
@@ -58,7 +58,7 @@ mod tests {
     /// `HYPERBYTEDB_WRITE_DOCS=1 cargo test --release --workspace` regenerates the file.
     #[test]
     fn http_docs_match_route_table() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/http.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/reference/http.md");
         if std::env::var_os("HYPERBYTEDB_WRITE_DOCS").is_some() {
             std::fs::write(path, render_docs()).unwrap();
         }
@@ -66,7 +66,7 @@ mod tests {
         assert_eq!(
             actual,
             render_docs(),
-            "HYPERBYTEDB_WRITE_DOCS=1 writes docs/http.md"
+            "HYPERBYTEDB_WRITE_DOCS=1 writes docs/reference/http.md"
         );
     }
 }

@@ -141,7 +141,7 @@ async fn check_peers(node: &Node, state: &StateResponse) -> Result<(), RebuildEr
                 tracing::warn!(
                     "the old cluster has no leader with a majority, and its nodes ({leaderless_peers}) will stop \
                      serving: when you empty them, keep their directories for the writes that only they have (\"Bring a node back\" in \
-                     docs/membership.md)"
+                     docs/cluster/membership.md)"
                 );
                 return Ok(());
             }
@@ -289,7 +289,7 @@ fn loss_warnings(state: &StateResponse) -> Vec<String> {
     let warning = |loss| {
         format!(
             "this node {loss}. If another node has them, keep its directories when you empty it, and merge them (\"Bring a node back\" in \
-             docs/membership.md)"
+             docs/cluster/membership.md)"
         )
     };
     losses.into_iter().map(warning).collect()

@@ -258,11 +258,11 @@ fn corrupt_and_missing_files_of_a_backup_are_named_and_the_rest_is_merged_from_a
     }
 }
 
-/// Runs the blocks of `docs/backup.md` that have a tag, and compares their output. Returns their exit statuses.
+/// Runs the blocks of `docs/reference/backup.md` that have a tag, and compares their output. Returns their exit statuses.
 fn follow_manual(home: &Home, tag: &str) -> Vec<i32> {
     let mut statuses = Vec::new();
     let mut printed = String::new();
-    for block in page_blocks("docs/backup.md")
+    for block in page_blocks("docs/reference/backup.md")
         .iter()
         .filter(|block| block.has_tag(tag))
     {

@@ -34,7 +34,7 @@ const POD_DOMAIN: &str = "db-hyperbytedb-headless.default.svc.cluster.local";
 fn manual_installs_backs_up_scales_and_restores_as_root() {
     with_kubelet(|kubelet| {
         let (mut script, mut expected) = (KUBECTL_FUNCTION.to_string(), String::new());
-        for block in page_blocks("docs/kubernetes.md") {
+        for block in page_blocks("docs/cluster/kubernetes.md") {
             if block.is_tagged("sh kubernetes") {
                 script.push_str(&block.text);
             } else if block.is_tagged("yaml kubernetes") {

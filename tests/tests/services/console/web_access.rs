@@ -78,7 +78,7 @@ fn read_only_cannot_be_misspelt_or_overridden() {
 fn every_route_rejects_foreign_origin() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let manual = std::fs::read_to_string(process_tests::tests_path("../docs/http.md"));
+    let manual = std::fs::read_to_string(process_tests::tests_path("../docs/reference/http.md"));
     let manual = manual.expect("the list of routes");
     let paths = manual.lines().filter_map(|line| line.strip_prefix("## "));
     let paths: Vec<String> = paths.map(|path| path.replace("{id}", "d")).collect();

@@ -59,7 +59,7 @@ impl FieldType {
         }
     }
 
-    /// The rules of docs/alter.md. `None` is a hidden value.
+    /// The rules of docs/reference/alter.md. `None` is a hidden value.
     fn cast(self, value: &Value) -> Option<Value> {
         let text = value.as_str().map_or(value.to_string(), str::to_string);
         let number = match text.as_str() {

@@ -1,4 +1,4 @@
-//! Compares a node's real peak with what docs/sizing.md allows, for each kind of statement on each shape of data.
+//! Compares a node's real peak with what docs/reference/sizing.md allows, for each kind of statement on each shape of data.
 //!
 //! The usual size takes the cases that grow most, and a few that the seed picks. `FULL_SIZE=1` takes all.
 
@@ -14,7 +14,7 @@ use self::cases::{Case, Format, Outcome, SHAPES, Shape};
 use super::load::DATABASE;
 use super::queries::{QUERY_TIMEOUT, quiet_sandbox};
 
-/// What docs/sizing.md allows a query beyond twice its limit.
+/// What docs/reference/sizing.md allows a query beyond twice its limit.
 const ALLOWANCE_MIB: u64 = 16;
 /// What it allows a flush or a compaction for the series of a row group.
 const SERIES_MIB: u64 = 32;

@@ -8,7 +8,7 @@ use super::readers::{READERS, Reader};
 use super::shapes::{Expected, Points, SHAPES, Shape};
 
 const LIMIT_MIB: u64 = 16;
-/// What docs/sizing.md allows beyond twice the limit.
+/// What docs/reference/sizing.md allows beyond twice the limit.
 const ALLOWANCE_MIB: u64 = 16;
 const LIMIT_KEY: &str = "query.memory_max_mb";
 /// A measurement with one point, whose read loads the code and starts the threads.

@@ -1,4 +1,4 @@
-//! Every key with its default and description. `docs/configuration.md` is generated from this file.
+//! Every key with its default and description. `docs/reference/configuration.md` is generated from this file.
 
 use std::collections::BTreeMap;
 
@@ -96,7 +96,7 @@ section! {
     pub struct Server {
         /// IP address to listen on. `0.0.0.0` means all IPv4 addresses, and `::` adds those of IPv6 if the kernel has it.
         /// If this key is not set, a cluster node also listens at `cluster.cluster_addr`,
-        /// [for its peers only](clustering.md#the-smallest-configuration).
+        /// [for its peers only](../cluster/clustering.md#the-smallest-configuration).
         pub bind_address: String = "127.0.0.1".into(),
         /// Port to listen on. 0 picks a free port and logs it.
         pub port: u16 = 8086,

@@ -1,4 +1,4 @@
-//! Generates `docs/configuration.md`: every key with its default and description.
+//! Generates `docs/reference/configuration.md`: every key with its default and description.
 
 use std::fmt::Write;
 
@@ -80,7 +80,7 @@ At the start, the log line that begins with
 If the name of a duration key does not end in a unit such as `_secs`, write the value as an InfluxQL duration: `90s`,
 `30m` or `1d`.
 
-Two further environment variables [trade memory for CPU time](internals/decisions.md#huge-pages-only-under-load).
+Two further environment variables [trade memory for CPU time](../internals/decisions.md#huge-pages-only-under-load).
 `MIMALLOC_ALLOW_THP=0` turns transparent huge pages off. The node then takes less memory after heavy work, but more CPU time.
 
 With less than 2 GiB of memory, the node returns free memory at once, and uses no huge pages. `MIMALLOC_PURGE_DELAY=1000` makes it
@@ -89,7 +89,7 @@ behave as on a larger machine, which saves CPU time.
 <!-- Generated from hyperbytedb/crates/base/config/src/keys.rs -->
 ";
 
-/// The text of `docs/configuration.md`.
+/// The text of `docs/reference/configuration.md`.
 #[must_use]
 pub fn document() -> String {
     let defaults = Table::try_from(Config::default()).unwrap_or_default();
@@ -146,7 +146,7 @@ mod tests {
     fn configuration_page_is_up_to_date() {
         let path = concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/../../../../docs/configuration.md"
+            "/../../../../docs/reference/configuration.md"
         );
         if std::env::var_os("HYPERBYTEDB_WRITE_DOCS").is_some() {
             return std::fs::write(path, document()).unwrap();

@@ -1,4 +1,4 @@
-//! What a node and its clients exchange for a correction. `docs/http.md` describes the routes.
+//! What a node and its clients exchange for a correction. `docs/reference/http.md` describes the routes.
 //!
 //! A **correction** changes or removes single stored values. A client plans it from a [description](DatabaseDescription)
 //! of the database and from its [points](PointsLine), and then sends it in [steps](Step). Times and values travel as

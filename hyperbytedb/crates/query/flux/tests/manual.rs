@@ -1,4 +1,4 @@
-//! Generates the list of functions in `docs/flux-functions.md`, and the one from which the console completes names.
+//! Generates the list of functions in `docs/reference/flux-functions.md`, and the one from which the console completes names.
 
 // A failed `unwrap` simply fails the test.
 #![allow(clippy::unwrap_used)]
@@ -116,7 +116,7 @@ fn check(file: &str, wanted: impl Fn(&str) -> String) {
 
 #[test]
 fn manual_lists_every_function() {
-    check("docs/flux-functions.md", |page| {
+    check("docs/reference/flux-functions.md", |page| {
         format!(
             "{}{MARK}{}",
             page.split_once(MARK).unwrap().0,

@@ -45,7 +45,7 @@ impl V2Setup {
             None => return Ok(None),
             Some("setup") => {}
             Some("upgrade") => {
-                let reason = "`upgrade` is not supported: migrate the files of InfluxDB 1.x as docs/drop-in.md describes";
+                let reason = "`upgrade` is not supported: migrate the files of InfluxDB 1.x as docs/reference/drop-in.md describes";
                 return Err(invalid("MODE", reason));
             }
             Some(_) => return Err(invalid("MODE", "must be `setup`")),

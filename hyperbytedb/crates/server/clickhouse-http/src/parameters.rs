@@ -11,7 +11,7 @@ use crate::error::RequestError;
 /// The prefix of parameters that bind a `{name:Type}` placeholder.
 pub const BOUND_PREFIX: &str = "param_";
 
-/// Parameters that clients send by default and that cannot change the rows of a result. docs/sql.md lists them.
+/// Parameters that clients send by default and that cannot change the rows of a result. docs/reference/sql.md lists them.
 const IGNORED: [&str; 16] = [
     // No statement can leave state in a session.
     "session_id",

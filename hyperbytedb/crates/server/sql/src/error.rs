@@ -15,12 +15,12 @@ pub enum SqlError {
     Disabled,
     #[error(
         "SQL needs the program hyperbytedb-engine, which is neither next to this node's program nor on its PATH. The \
-         packages, the archive and the full image include it; see docs/install.md"
+         packages, the archive and the full image include it; see docs/reference/install.md"
     )]
     EngineMissing,
     #[error(
         "SQL needs libchdb.so from chDB {CHDB_VERSION}, which is neither next to hyperbytedb-engine nor in {}; see \
-         docs/install.md",
+         docs/reference/install.md",
         .0.display()
     )]
     LibraryMissing(PathBuf),

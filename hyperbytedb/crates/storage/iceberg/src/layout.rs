@@ -1,4 +1,4 @@
-//! The names of directories and files below the location. See docs/format.md.
+//! The names of directories and files below the location. See docs/reference/format.md.
 //!
 //! Engines disagree on whether paths are percent-decoded, and some expand wildcards. So directory names use only
 //! characters that no URL escapes.

@@ -28,7 +28,7 @@ impl DailyUploads {
             tracing::warn!(
                 "more than {MAX_QUIET_UPLOADS_PER_DAY} files were uploaded within a day, and S3 bills each upload; \
                  for fewer, raise flush.max_interval_secs, flush.interval_secs or storage.s3.upload_after, at the \
-                 price of an older recovery point (see docs/s3.md)"
+                 price of an older recovery point (see docs/reference/s3.md)"
             );
         }
     }

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-/// The version of each format. `docs/format.md` describes them.
+/// The version of each format. `docs/reference/format.md` describes them.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct FormatVersions {
     pub catalog: u64,

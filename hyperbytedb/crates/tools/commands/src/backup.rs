@@ -344,7 +344,7 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
     match corrupt_count {
         0 if unreadable_count > 0 => Err(format!(
             "{unreadable_count} of {files} cannot be read, and may well be intact: correct the cause, and verify again. \
-             For a bad sector, see \"If `verify` fails\" in docs/backup.md"
+             For a bad sector, see \"If `verify` fails\" in docs/reference/backup.md"
         )
         .into()),
         0 => {

@@ -215,7 +215,7 @@ fn parse_run_flags(arguments: &[OsString]) -> Result<GoFlags, FlagError> {
     {
         Some(name) => Err(FlagError::Unsupported(
             name,
-            "the node follows only the default of this setting; remove the flag, and see docs/configuration.md",
+            "the node follows only the default of this setting; remove the flag, and see docs/reference/configuration.md",
         )),
         None => Ok(flags),
     }

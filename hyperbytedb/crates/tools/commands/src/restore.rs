@@ -141,7 +141,7 @@ fn refuse_files_of_influxdb(command: &RestoreCommand) -> Option<CommandError> {
     let target = shell_flag("to", &command.connection.redacted_url());
     let message = format!(
         "{} has files of InfluxDB, which only `migrate` reads. To see what it would copy to the node, run \
-         `hyperbytedb migrate plan {source} {target}`, and then follow docs/from-influxdb.md",
+         `hyperbytedb migrate plan {source} {target}`, and then follow docs/reference/from-influxdb.md",
         command.from
     );
     Some(message.into())

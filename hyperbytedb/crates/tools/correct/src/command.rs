@@ -36,7 +36,7 @@ const EXAMPLES: &str = "Examples of statements:
   UPDATE fan SET rpm::field = speed, speed = NULL
 
 The exit status is 3 if the command is unfinished, or has skipped a point because a client has changed it.
-docs/corrections.md has the rules.";
+docs/reference/corrections.md has the rules.";
 
 /// Remove, change or rename stored values, with a preview and an undo.
 ///

@@ -11,7 +11,7 @@ const START_S: usize = 1_767_225_600;
 
 #[test]
 fn downsampling_task_that_is_run_between_two_hours_keeps_whole_means() {
-    let blocks = page_blocks("docs/tasks.md");
+    let blocks = page_blocks("docs/reference/tasks.md");
     let (_, rest) = blocks[0].text.split_once("<<'END'\n").unwrap();
     let (script, _) = rest.split_once("\nEND\n").unwrap();
 

@@ -153,13 +153,14 @@ fn summary_reports_real_keys_with_values_and_origin() {
 #[test]
 fn table_in_the_manual_shows_the_derived_limits() {
     let directory = std::env::var("CARGO_MANIFEST_DIR").unwrap();
-    let page = std::fs::read_to_string(format!("{directory}/../../../../docs/sizing.md")).unwrap();
+    let page = std::fs::read_to_string(format!("{directory}/../../../../docs/reference/sizing.md"))
+        .unwrap();
     let configs = [256, 512, 1024, 4096, 8192].map(|mebibytes| json!(derive(mebibytes, &[]).0));
     // The number of threads depends on the cores as well.
     let limits = derive(256, &[]).1.limits.into_iter();
     for (key, ..) in limits.filter(|(key, ..)| *key != "chdb.max_threads") {
         let cell = |config: &Value| config.pointer(&pointer(key)).unwrap().to_string();
         let row = format!("| `{key}` | {} |", configs.each_ref().map(cell).join(" | "));
-        assert!(page.contains(&row), "docs/sizing.md lacks {row}");
+        assert!(page.contains(&row), "docs/reference/sizing.md lacks {row}");
     }
 }

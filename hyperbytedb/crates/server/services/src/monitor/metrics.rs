@@ -1,5 +1,5 @@
 //! Metrics for Prometheus. Each name is defined next to the code that updates it. [`table`] lists all of them and is
-//! also the source of `docs/metrics.md`.
+//! also the source of `docs/reference/metrics.md`.
 //!
 //! Labels have low cardinality, and their values never come from clients. A scrape must work on an overloaded node, so
 //! it needs neither a query permit nor an extra thread. It waits at most a few milliseconds for locks held by writes

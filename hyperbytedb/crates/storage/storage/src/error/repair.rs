@@ -8,9 +8,9 @@ use super::{StorageError, shell_flag};
 
 const MOVE_ASIDE: &str = "move storage.data_dir, storage.wal_dir and storage.meta_dir aside";
 const DAMAGED_MEMBER: &str =
-    "For all steps, see \"A member's WAL or catalog is damaged\" in docs/cluster-damage.md";
+    "For all steps, see \"A member's WAL or catalog is damaged\" in docs/cluster/cluster-damage.md";
 const LOST_MEMBER: &str =
-    "For all steps, see \"A member has lost everything\" in docs/cluster-damage.md";
+    "For all steps, see \"A member has lost everything\" in docs/cluster/cluster-damage.md";
 
 /// A process has one command line, and its messages arise far from where that is parsed.
 static CONFIG_FLAG: OnceLock<String> = OnceLock::new();
@@ -69,7 +69,7 @@ pub(crate) fn repair_command(options: &str) -> String {
 pub fn damaged_file_advice() -> String {
     format!(
         "unless a peer or an S3 bucket has it, run {}, with --from and the place of your backups if you have any. See \"A data file is \
-         corrupt\" in docs/damage.md, or for a cluster \"A member's data file is corrupt\" in docs/cluster-damage.md",
+         corrupt\" in docs/repair/damage.md, or for a cluster \"A member's data file is corrupt\" in docs/cluster/cluster-damage.md",
         repair_command("")
     )
 }
@@ -90,7 +90,7 @@ impl RepairSource {
     pub(super) fn for_lost_files(self) -> String {
         match self {
             Self::Files => format!(
-                "restore a backup (docs/backup.md). Without one, {} gives up all their points, and keeps the schema, \
+                "restore a backup (docs/reference/backup.md). Without one, {} gives up all their points, and keeps the schema, \
                  the users and the points in the WAL",
                 recover_command("--from files --force")
             ),
@@ -111,7 +111,7 @@ impl RepairSource {
         match self {
             Self::Files => format!("{rebuild}. To start anew without any points, {MOVE_ASIDE}"),
             Self::Bucket => format!(
-                "{}. If nothing was uploaded yet, see \"Rebuild the catalog\" in docs/damage.md",
+                "{}. If nothing was uploaded yet, see \"Rebuild the catalog\" in docs/repair/damage.md",
                 recover_from_bucket()
             ),
             Self::Peers => format!(

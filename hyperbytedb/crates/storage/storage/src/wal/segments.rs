@@ -7,7 +7,7 @@
 //!
 //! The default column family holds the WAL's own records. A legacy WAL without segments has its entries there.
 //!
-//! Truncated entries stay on disk until their segment is dropped. docs/sizing.md allows 128 MiB for them.
+//! Truncated entries stay on disk until their segment is dropped. docs/reference/sizing.md allows 128 MiB for them.
 
 mod survey;
 

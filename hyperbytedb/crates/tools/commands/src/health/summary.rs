@@ -69,7 +69,7 @@ const DIAGNOSES: [Diagnosis; 6] = [
 const OTHER_PROBLEM: Diagnosis = Diagnosis {
     marker: "",
     verdict: "The node is not well.",
-    next_step: "Unless the message says what to do, see the node's log, and docs/troubleshooting.md.",
+    next_step: "Unless the message says what to do, see the node's log, and docs/repair/troubleshooting.md.",
     differs_in_cluster: true,
 };
 

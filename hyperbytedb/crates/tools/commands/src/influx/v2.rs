@@ -65,11 +65,11 @@ const REFUSED_COMMANDS: &[RefusedCommand] = &[
     },
     RefusedCommand {
         words: &[&["stacks", "template"]],
-        advice: "`hyperbytedb influx apply` installs a template without a stack; see docs/dashboards.md",
+        advice: "`hyperbytedb influx apply` installs a template without a stack; see docs/reference/dashboards.md",
     },
     RefusedCommand {
         words: &[&["telegrafs"]],
-        advice: "give Telegraf its configuration as a file; see docs/from-influxdb-2.md",
+        advice: "give Telegraf its configuration as a file; see docs/reference/from-influxdb-2.md",
     },
     RefusedCommand {
         words: &[&["server-config"]],
@@ -77,7 +77,7 @@ const REFUSED_COMMANDS: &[RefusedCommand] = &[
     },
     RefusedCommand {
         words: &[&["bucket-schema", "completion", "scripts"]],
-        advice: "the node has no such feature; see docs/from-influxdb-2.md",
+        advice: "the node has no such feature; see docs/reference/from-influxdb-2.md",
     },
 ];
 

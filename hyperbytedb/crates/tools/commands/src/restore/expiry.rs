@@ -66,7 +66,7 @@ pub fn warn_of_expired_points(count: u64, database: &str) {
     if count > 0 {
         warn(&format!(
             "not restored to {database}: {} that expired after the backup was taken. To read them, see \
-             \"Read expired points\" in docs/backup.md",
+             \"Read expired points\" in docs/reference/backup.md",
             format_count(count, "point")
         ));
     }

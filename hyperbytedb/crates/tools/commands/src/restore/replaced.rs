@@ -174,7 +174,7 @@ fn print_way_back(kept: &str, node_dir: &Path, wal_dir: &Path, commands: &[Strin
         "kept: {kept} in {}, and the WAL in {}. To get their points back, start this node, and run {}.\n\
          That lists the points which the node lacks, including deleted ones. If you want them, repeat it with --apply.\n\
          If it counts different values, the kept ones are probably the newer ones, and no merge takes them: see \
-         \"Values that differ\" in docs/backup.md. Only then remove the kept directories.\n",
+         \"Values that differ\" in docs/reference/backup.md. Only then remove the kept directories.\n",
         node_dir.display(),
         wal_dir.display(),
         commands.join(" and "),

@@ -1,4 +1,4 @@
-//! The undo file as a list of records with checksums. `docs/format.md` specifies it.
+//! The undo file as a list of records with checksums. `docs/reference/format.md` specifies it.
 //!
 //! A kill can tear only the last record, which then does not count. Any other fault is damage, because a file that was
 //! mistaken for a shorter one would have its correction made twice, or undone only in part.

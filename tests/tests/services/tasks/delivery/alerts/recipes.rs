@@ -57,7 +57,10 @@ fn pagerduty_site() -> (ClockedSite, String) {
     let site = ClockedSite::start();
     store_secret(site.api(), "pagerduty-url", &site.inbox.url);
     store_secret(site.api(), "pagerduty", "made-up");
-    (site, recipe("docs/notifications.md", "pagerduty.flux"))
+    (
+        site,
+        recipe("docs/reference/notifications.md", "pagerduty.flux"),
+    )
 }
 
 #[test]
@@ -123,7 +126,7 @@ fn gotify_gets_its_key_and_a_priority_that_makes_a_sound() {
     site.node.client().write("home", "freezer temperature=-3");
     store_secret(site.api(), "gotify", &site.inbox.url);
     store_secret(site.api(), "gotify-key", "made-up");
-    let script = recipe("docs/notifications.md", "gotify.flux");
+    let script = recipe("docs/reference/notifications.md", "gotify.flux");
     site.api()
         .create(&script.replace("every: 1m, offset: 10s", "every: 1s"));
 
@@ -147,7 +150,7 @@ fn heartbeat_reaches_its_watchdog_with_every_scheduled_run() {
     store_secret(site.api(), "watchdog", &site.inbox.url);
     let task = site
         .api()
-        .create(&recipe("docs/alerts.md", "heartbeat.flux"));
+        .create(&recipe("docs/reference/alerts.md", "heartbeat.flux"));
 
     site.pass(15);
     site.wait_for_run(&task, "00:15");

@@ -330,7 +330,7 @@ const METRICS: &[Metric] = &[
         names::MEMBER_STATE,
         MetricKind::Gauge,
         &["state"],
-        "In a cluster: 1 for this node's [member state](clustering.md#member-states), and 0 for the others.",
+        "In a cluster: 1 for this node's [member state](../cluster/clustering.md#member-states), and 0 for the others.",
     ),
     gauge(
         names::CLUSTER_UNCONFIRMED,
@@ -682,7 +682,7 @@ const METRICS: &[Metric] = &[
     ),
 ];
 
-/// The database's part of `docs/metrics.md`.
+/// The database's part of `docs/reference/metrics.md`.
 #[must_use]
 pub fn render_documentation() -> String {
     let mut text = String::from(
@@ -757,7 +757,10 @@ mod tests {
     /// `HYPERBYTEDB_WRITE_DOCS=1 cargo test --release --workspace` regenerates the file.
     #[test]
     fn documentation_matches_table() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../../docs/metrics.md");
+        let path = concat!(
+            env!("CARGO_MANIFEST_DIR"),
+            "/../../../../docs/reference/metrics.md"
+        );
         let contents = std::fs::read_to_string(path).unwrap();
         // The replicator generates its own part.
         let (node_part, replicator_part) = contents.split_once("\n## Replicator\n").unwrap();

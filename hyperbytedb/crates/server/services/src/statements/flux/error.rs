@@ -26,7 +26,7 @@ pub enum FluxError {
     #[error("{0}")]
     Query(#[from] QueryError),
     #[error(
-        "only the run of a task may send requests, read secrets or evaluate an alert; see docs/alerts.md"
+        "only the run of a task may send requests, read secrets or evaluate an alert; see docs/reference/alerts.md"
     )]
     OnlyInTasks,
     #[error("http.post: {0}")]

@@ -26,7 +26,7 @@ pub(super) const COMMANDS: &[Command] = &[
         flags: &[
             Flag::value("file", "FILE", "read the script from this file").or(&["f"]),
             Flag::switch("raw", "print annotated CSV in place of tables").or(&["r"]),
-            Flag::refused("profilers", "use `hyperbytedb query --flux`, and see docs/flux.md").or(&["p"]),
+            Flag::refused("profilers", "use `hyperbytedb query --flux`, and see docs/reference/flux.md").or(&["p"]),
         ],
         run: query,
     },

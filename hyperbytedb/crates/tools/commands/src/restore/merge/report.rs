@@ -80,7 +80,7 @@ impl MergeOutcome {
                 warn(&escape_line(&format!(
                     "warning: in {table}, the source's values of {} have another type than the node's. Nothing is \
                      overwritten, but a query shows only one type, so the node's values may disappear from it: see \
-                     \"Field types\" in docs/compatibility.md. To keep them apart, merge with --db and --as NEW_NAME",
+                     \"Field types\" in docs/reference/compatibility.md. To keep them apart, merge with --db and --as NEW_NAME",
                     format_fields(fields)
                 )));
             }
@@ -128,13 +128,13 @@ impl MergeOutcome {
             if findings.different > 0 {
                 warn(&format!(
                     "{name}: the node keeps its own value in place of {} of the source. To look at those, merge into a \
-                     new database, with --db and --as NEW_NAME. To take them, see \"Values that differ\" in docs/backup.md",
+                     new database, with --db and --as NEW_NAME. To take them, see \"Values that differ\" in docs/reference/backup.md",
                     format_count(findings.different, "different value")
                 ));
             }
             if findings.expired > 0 {
                 warn(&format!(
-                    "{name}: left out {}, older than the policy keeps points. See \"Read expired points\" in docs/backup.md",
+                    "{name}: left out {}, older than the policy keeps points. See \"Read expired points\" in docs/reference/backup.md",
                     format_count(findings.expired, "expired value")
                 ));
             }

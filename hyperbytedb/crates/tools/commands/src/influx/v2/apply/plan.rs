@@ -217,7 +217,7 @@ fn refuse_unsupported_kinds(files: &TemplateFiles) -> Result {
         .iter()
         .any(|resource| resource.kind() == Kind::Alert)
     {
-        ". Nothing will then notify you until you create alerts of your own, as docs/alerts.md shows"
+        ". Nothing will then notify you until you create alerts of your own, as docs/reference/alerts.md shows"
     } else {
         ""
     };
