@@ -8,6 +8,9 @@
 //! between the two. `volatility` finds the functions that give such values, and `subquery` hides the results of
 //! scalar subqueries from the plan.
 //!
+//! A comparison of a field with a number counts like any other filter, so it never crosses a join, a window or a limit
+//! unless ClickHouse itself has moved it.
+//!
 //! Three shortcuts need more than a scan that is wide enough. The newest rows, and the top rows that `ranking` finds,
 //! suffice only if the conditions are known exactly. `partials` replaces rows by aggregates.
 //!

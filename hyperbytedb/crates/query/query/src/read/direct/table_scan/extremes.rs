@@ -22,8 +22,8 @@ use crate::read::direct::units::{ScanUnit, ScanUnits};
 use crate::read::direct::winners::{float_score, integer_score};
 use crate::scan::FieldRef;
 
-/// The search keeps a score for each point. For more points than this, each series is ranked by itself.
-const POINTS_MAX: usize = 1 << 20;
+/// For more points than this, each series is ranked by itself. Keeping their scores would cost more than sending rows.
+const POINTS_MAX: usize = 1 << 16;
 
 /// The search for the first points in the order of a field. Each value has a score, which is higher the earlier it comes.
 pub(super) struct ExtremeSearch<'a> {
