@@ -25,6 +25,9 @@ use crate::scan::FieldRef;
 /// For more points than this, each series is ranked by itself. Keeping their scores would cost more than sending rows.
 const POINTS_MAX: usize = 1 << 16;
 
+/// A score that no value of a unit exceeds, or `None` if it has no values, and the unit with the view of its list.
+type RankedUnit<'a> = (Option<u64>, &'a ReadView, ScanUnit);
+
 /// The search for the first points in the order of a field. Each value has a score, which is higher the earlier it comes.
 pub(super) struct ExtremeSearch<'a> {
     top: &'a TopPoints,
@@ -86,13 +89,13 @@ impl<'a> ExtremeSearch<'a> {
         Ok(true)
     }
 
-    /// The units with the highest score that each may have, the highest first.
+    /// The units with the highest scores come first.
     fn rank_units<'u>(
         &self,
         reader: &PointReader<'_>,
         units: &'u ScanUnits,
         columns: &[ColumnId],
-    ) -> Result<Vec<(Option<u64>, &'u ReadView, ScanUnit)>, QueryError> {
+    ) -> Result<Vec<RankedUnit<'u>>, QueryError> {
         let mut ranked = Vec::new();
         for (view, unit) in units.all() {
             reader.context.check()?;
