@@ -223,7 +223,7 @@ async fn bootstrap_standalone(config: Config, environment: Environment) -> Resul
     tracing::warn!(
         "node {} is now the only member of a new cluster: start its replicator. Its old members can only join with \
          empty directories, which loses the writes that only they have (\"Form a new cluster from one node\" in \
-         docs/cluster/cluster-damage.md)",
+         docs/cluster/new-cluster.md)",
         node.config.cluster.node_id
     );
     if node.config.storage.backend == "s3" {

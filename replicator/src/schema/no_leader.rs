@@ -13,7 +13,7 @@ const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(5);
 /// The only way on for a cluster that can never elect a leader again.
 pub const REBUILD_ADVICE: &str = "run hyperbytedb-replicator --config FILE --force-new-cluster on the node with the \
     newest data, while its replicator is stopped. The others must then start with empty directories, which loses the \
-    writes that only they have: first read \"Form a new cluster from one node\" in docs/cluster/cluster-damage.md";
+    writes that only they have: first read \"Form a new cluster from one node\" in docs/cluster/new-cluster.md";
 
 /// The state of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -286,8 +286,9 @@ fn check_backup_and_restore(shell: sql::Shell) {
 
 /// A page that messages cite can be read without a running node, with the command of `docs/reference/install.md`.
 fn check_manual(containers: &DockerRunner) {
-    let page = containers
-        .shell("docker run --rm hyperbytedb cat /usr/share/doc/hyperbytedb/docs/repair/damage.md");
+    let page = containers.shell(
+        "docker run --rm hyperbytedb cat /usr/share/doc/hyperbytedb/docs/repair/corrupt-file.md",
+    );
     assert!(page.contains("# A data file is corrupt\n"), "{page}");
 }
 

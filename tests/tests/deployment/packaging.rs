@@ -276,8 +276,8 @@ fn check_first_pages(root: &Path) {
     assert!(output.contains("all checksums match"), "{output}");
 }
 
-/// `docs/cluster/clustering.md`, including the load balancer in front of the nodes, `docs/cluster/membership.md` and
-/// `docs/cluster/cluster-damage.md`.
+/// `docs/cluster/clustering.md`, including the load balancer in front of the nodes, `docs/cluster/membership.md`,
+/// `docs/cluster/restore.md` and `docs/cluster/new-cluster.md`.
 fn check_cluster_setup(root: &Path) {
     let machines = MachineGroup::boot(root, 4);
     let blocks = page_blocks("docs/cluster/clustering.md");
@@ -317,7 +317,9 @@ fn check_cluster_setup(root: &Path) {
     let _stopped = machines.run(4, "systemctl stop hyperbytedb hyperbytedb-replicator");
     machines.run_blocks(&blocks[proxy_index..]);
 
-    let blocks = page_blocks("docs/cluster/cluster-damage.md");
+    let blocks = ["docs/cluster/restore.md", "docs/cluster/new-cluster.md"]
+        .map(page_blocks)
+        .concat();
     let mut recipes = recipes(&blocks);
     // A disk of its own can be neither renamed nor removed.
     let mount = "cd /var/lib; mkdir hyperbytedb/lost+found; mount --bind hyperbytedb hyperbytedb";

@@ -1,4 +1,4 @@
-//! The messages quoted in `docs/repair/troubleshooting.md` must exist in the programs, and so must the pages and sections
+//! The messages quoted on the two troubleshooting pages must exist in the programs, and so must the pages and sections
 //! that the programs name.
 
 use std::fs;
@@ -35,14 +35,14 @@ fn read_source(file: &Path) -> String {
 
 #[test]
 fn quoted_messages_exist_in_sources() {
-    let page = fs::read_to_string(process_tests::tests_path(
-        "../docs/repair/troubleshooting.md",
-    ))
-    .unwrap();
+    let pages = ["repair", "cluster"].map(|folder| {
+        let path = process_tests::tests_path(&format!("../docs/{folder}/troubleshooting.md"));
+        fs::read_to_string(path).unwrap()
+    });
     let sources = read_all_sources();
     let mut message_count = 0;
     let mut missing = Vec::new();
-    for table in page.split("\n| Message |").skip(1) {
+    for table in pages.concat().split("\n| Message |").skip(1) {
         let rows = table
             .lines()
             .skip(2)
@@ -67,7 +67,7 @@ fn page_at_start(text: &str) -> Option<&str> {
     rest.starts_with(".md").then_some(name)
 }
 
-/// The heading that a string literal names before a `docs/`, as in `see "Orphans" in docs/repair/damage.md`.
+/// The heading that a string literal names before a `docs/`, as in `see "Saved files" in docs/cluster/mirrors.md`.
 fn heading_at_end(text: &str) -> Option<&str> {
     let (_, heading) = text.strip_suffix("\\\" in ")?.rsplit_once("\\\"")?;
     Some(heading)

@@ -100,7 +100,7 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
     Route {
         description: "Returns the start time and uptime of this node. It returns 503 while the node cannot store \
         writes, its [member state](../cluster/clustering.md#member-states) allows no queries, or it [lacks \
-        writes](../cluster/cluster-damage.md#what-a-node-lacks) while a complete peer responds. With `allow_unjoined=true`, a \
+        writes](../cluster/what-a-node-lacks.md) while a complete peer responds. With `allow_unjoined=true`, a \
         node that has not joined its cluster yet counts as ready. With a duration such as `max_lag=30s`, it also \
         returns 503 while the node [may be stale](../cluster/clustering.md#a-node-that-is-cut-off) by more than that.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/ready""#,
@@ -467,7 +467,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::for_admins("/api/v1/backup", "GET, POST, DELETE", RouteAction::Backup)
     },
     Route {
-        description: "Used by [`hyperbytedb repair`](../repair/damage.md#a-data-file-is-corrupt). A member of a cluster refuses it.\n\n\
+        description: "Used by [`hyperbytedb repair`](../repair/corrupt-file.md). A member of a cluster refuses it.\n\n\
         | Request | Meaning |\n\
         |---|---|\n\
         | `POST` with `step=verify` | Verifies some of the local data files. Repeat it with the response's `next_id` as \
@@ -720,7 +720,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | Member | Meaning |\n\
         |---|---|\n\
         | `peers` | The result for each peer, whose `state` is `equal` if it has the same data. |\n\
-        | `missing` | [What a node lacks](../cluster/cluster-damage.md#what-a-node-lacks). A peer that lacks points, but is \
+        | `missing` | [What a node lacks](../cluster/what-a-node-lacks.md). A peer that lacks points, but is \
         otherwise equal, has the state `incomplete`. |\n\
         | `delivery_error` | Why new writes would not reach a peer, or not leave it. |\n\
         | `raft.problems` | Only with `flush=true`. It is empty if there is a leader, and every node votes and has \
@@ -752,7 +752,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         )
     },
     Route {
-        description: "[Accepts the loss](../cluster/cluster-damage.md#no-node-has-the-points) of points on all members. It \
+        description: "[Accepts the loss](../cluster/corrupt-file.md#no-node-has-the-points) of points on all members. It \
         deletes no point from any node, but S3 mirrors and exports then lose the points that the nodes lack. The body \
         is `{\"db\":\"…\",\"measurement\":\"…\"}`. `accepted` in the response lists the tables and times.",
         ..Route::for_admins(

@@ -1,4 +1,4 @@
-//! The recipes of `docs/cluster/cluster-damage.md` for clusters with S3.
+//! The recipes of `docs/cluster/` for clusters with S3.
 
 use std::fs;
 

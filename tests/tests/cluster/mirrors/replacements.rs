@@ -68,7 +68,7 @@ fn wait_for_saved_files(node: &ClusterNode) -> String {
     })
 }
 
-/// Follows "Saved files" in `docs/repair/recovery.md`, and checks that the cluster then has the undelivered points.
+/// Follows "Saved files" in `docs/cluster/mirrors.md`, and checks that the cluster then has the undelivered points.
 fn import_saved_points(service: &S3Service, cluster: &Cluster, prefix: &str) {
     let mut reader = service.configure(Sandbox::new());
     for section in ["continuous_queries", "retention", "subscriptions"] {

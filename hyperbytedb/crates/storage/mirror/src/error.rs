@@ -92,7 +92,7 @@ pub enum MirrorError {
 fn remedies(location: &str, is_member: bool) -> String {
     // A recovery would take a member out of its cluster.
     let way_back = if is_member {
-        "If no node has the bucket's points any more, see \"A cluster has lost all its disks\" in docs/cluster/cluster-damage.md"
+        "If no node has the bucket's points any more, see \"A cluster has lost all its disks\" in docs/cluster/lost-disks.md"
             .to_string()
     } else {
         format!(

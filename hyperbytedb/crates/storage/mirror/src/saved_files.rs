@@ -152,7 +152,7 @@ fn warning(location: &str, objects: &[ObjectInfo]) -> Option<String> {
 
     Some(format!(
         "before this member was replaced or reset, it may have uploaded points to S3 that no node has now. Their files \
-         are saved in {}. To get the points back or to discard them, see \"Saved files\" in docs/repair/recovery.md",
+         are saved in {}. To get the points back or to discard them, see \"Saved files\" in docs/cluster/mirrors.md",
         folders.join(", ")
     ))
 }

@@ -174,7 +174,7 @@ fn keep_copy(state: &EngineState, wal_id: Option<WalId>) -> Result<()> {
         copy = %path.display(),
         "the catalog names another WAL than this one, whose writes may have reached no peer. The node keeps a copy \
          of it: get its points with {}, or remove it. See \"A member's WAL or catalog is damaged\" in \
-         docs/cluster/cluster-damage.md",
+         docs/cluster/wal-or-catalog.md",
         merge_command(&shell_flag("from", &path.to_string_lossy()))
     );
     Ok(())

@@ -8,9 +8,9 @@ use super::{StorageError, shell_flag};
 
 const MOVE_ASIDE: &str = "move storage.data_dir, storage.wal_dir and storage.meta_dir aside";
 const DAMAGED_MEMBER: &str =
-    "For all steps, see \"A member's WAL or catalog is damaged\" in docs/cluster/cluster-damage.md";
+    "For all steps, see \"A member's WAL or catalog is damaged\" in docs/cluster/wal-or-catalog.md";
 const LOST_MEMBER: &str =
-    "For all steps, see \"A member has lost everything\" in docs/cluster/cluster-damage.md";
+    "For all steps, see \"A member has lost everything\" in docs/cluster/lost-member.md";
 
 /// A process has one command line, and its messages arise far from where that is parsed.
 static CONFIG_FLAG: OnceLock<String> = OnceLock::new();
@@ -69,7 +69,7 @@ pub(crate) fn repair_command(options: &str) -> String {
 pub fn damaged_file_advice() -> String {
     format!(
         "unless a peer or an S3 bucket has it, run {}, with --from and the place of your backups if you have any. See \"A data file is \
-         corrupt\" in docs/repair/damage.md, or for a cluster \"A member's data file is corrupt\" in docs/cluster/cluster-damage.md",
+         corrupt\" in docs/repair/corrupt-file.md, or for a cluster \"A member's data file is corrupt\" in docs/cluster/corrupt-file.md",
         repair_command("")
     )
 }
@@ -111,7 +111,7 @@ impl RepairSource {
         match self {
             Self::Files => format!("{rebuild}. To start anew without any points, {MOVE_ASIDE}"),
             Self::Bucket => format!(
-                "{}. If nothing was uploaded yet, see \"Rebuild the catalog\" in docs/repair/damage.md",
+                "{}. If nothing was uploaded yet, see \"Rebuild the catalog\" in docs/repair/catalog.md",
                 recover_from_bucket()
             ),
             Self::Peers => format!(

@@ -13,7 +13,7 @@ const NO_BACKUPS: &str = "No backups were searched, because --from was not given
     once a file is given up, `backup --keep` will in time remove their copies of it. ";
 
 /// Where the owner learns how to save more of a file.
-const MANUAL: &str = "see \"A data file is corrupt\" in docs/repair/damage.md";
+const MANUAL: &str = "see \"A data file is corrupt\" in docs/repair/corrupt-file.md";
 
 pub(super) fn summary(verified: &VerifiedFiles, damaged_count: usize) -> String {
     // The node fetches what its S3 bucket has before it reports the remaining files.

@@ -30,7 +30,7 @@ const MAX_NAMED_TABLES: usize = 20;
 
 const CANNOT_REJOIN: &str = "warning: the recovered node cannot rejoin its cluster, and serves no clients beside it. It can \
     only form a new cluster, with members that have empty directories and another storage.s3.prefix: see \"A cluster has \
-    lost all its disks\" in docs/cluster/cluster-damage.md. If its cluster still runs, do not start this node, but empty its directories \
+    lost all its disks\" in docs/cluster/lost-disks.md. If its cluster still runs, do not start this node, but empty its directories \
     first";
 
 const INCOMPLETE_MIRROR: &str = "warning: the bucket's owner was still copying its peers, so any table may lack points. \
@@ -124,7 +124,7 @@ fn explain_member_refusal() -> String {
         "cluster.peers names other members, and a node that is recovered from S3 cannot rejoin them. Nothing was changed. \
          If another member still has its data, start this node with empty directories instead: it then copies its peers, \
          and takes its bucket back. Only if all members have lost their data, run {} on one of them: see \"A cluster has \
-         lost all its disks\" in docs/cluster/cluster-damage.md",
+         lost all its disks\" in docs/cluster/lost-disks.md",
         recover_command("--from s3 --force")
     )
 }
@@ -184,7 +184,7 @@ fn check_sync_has_ended(recovery: &Recovery, options: RecoveryOptions) -> Result
         "{location} is incomplete, because its owner was still copying its peers. It also has {} that its manifest \
          does not list, perhaps with the points that it lacks. Nothing was changed. Recover from another member's \
          mirror if there is one. Otherwise copy the folder {location} to a safe place first, because {} makes the \
-         node delete the unlisted files. See \"A cluster has lost all its disks\" in docs/cluster/cluster-damage.md",
+         node delete the unlisted files. See \"A cluster has lost all its disks\" in docs/cluster/lost-disks.md",
         format_count(recovery.unlisted_count as u64, "data file"),
         options.command_that_skips()
     )
@@ -269,7 +269,7 @@ fn print_skipped(skipped: &HashSet<String>) {
         "warning: /health and the queries that need the skipped files fail until you put those back into the bucket, or \
          start the node and run `hyperbytedb repair`, which takes them from a backup or gives them up. A cluster node \
          instead fails all reads of their tables until a peer has supplied the points. See \"A data file is corrupt\" in \
-         docs/repair/damage.md, or for a cluster \"A member's data file is corrupt\" in docs/cluster/cluster-damage.md. The node leaves \
+         docs/repair/corrupt-file.md, or for a cluster \"A member's data file is corrupt\" in docs/cluster/corrupt-file.md. The node leaves \
          the files out of the bucket's manifest until it has found and uploaded them again. Another recovery before that \
          would delete their objects",
     );

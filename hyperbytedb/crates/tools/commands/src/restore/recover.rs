@@ -26,7 +26,7 @@ const CATALOG_CONTENTS: &str = "users and their privileges, tokens, bucket ids a
     policies, and which policy is the default";
 
 pub(super) const EXPORT_ADVICE: &str = "Parquet and Iceberg exports need a decision now, since they may have points that the node \
-    lacks: export to a new location, or pass --take-over once. See docs/repair/recovery.md\n";
+    lacks: export to a new location, or pass --take-over once. See docs/repair/after-a-restore.md\n";
 
 /// The last resort: recover a node from its S3 mirror, or rebuild its catalog from the data files.
 ///

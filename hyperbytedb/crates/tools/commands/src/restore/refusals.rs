@@ -59,9 +59,9 @@ pub(super) fn explain_refusal(
                     there, first set another storage.s3.prefix. ";
     }
     let section = if config.cluster.enabled {
-        "\"A member has lost everything\" in docs/cluster/cluster-damage.md"
+        "\"A member has lost everything\" in docs/cluster/lost-member.md"
     } else {
-        "\"A node has lost everything\" in docs/repair/damage.md"
+        "\"A node has lost everything\" in docs/repair/lost-everything.md"
     };
     Ok(format!(
         "{message}To keep the points that the backup lacks in service, {better_way}. See {section}"

@@ -8,7 +8,7 @@ pub enum RepairError {
     #[error(
         "this node is a member of a cluster, and fetches the points of a damaged file from its peers by itself. If no \
          node has them, put the file back or give them up with `hyperbytedb cluster accept-loss`: see \"A member's data \
-         file is corrupt\" in docs/cluster/cluster-damage.md"
+         file is corrupt\" in docs/cluster/corrupt-file.md"
     )]
     Member,
     #[error("the node knows of no damaged file with the path {0:?}: run the repair again")]
