@@ -2,6 +2,7 @@
 import uPlot from 'uplot'
 import type { Lines } from '../result/lines'
 import { wallClock, type Zone, zoneName } from '../time/zone'
+import { barPaths } from './bar-paths'
 import { legendValue, timeLabels, valueLabels } from './labels'
 import { isDrawable, type Segment, segments, stacked } from './layout'
 import { legendName } from './legend'
@@ -50,34 +51,24 @@ const MIN_SEGMENT_PX = 4
 /** The share of the value axis that stays free at each end, as uPlot has it by default. */
 const VALUE_MARGIN = 0.1
 const SHADE_OPACITY = 0.14
-/** The share of the usual distance between points that a bar fills. */
-const BAR_SHARE = 0.8
-
-/** uPlot would fit all bars to the shortest distance, which is often that of the last, unfinished window. */
-function barPaths(times: Float64Array): uPlot.Series.PathBuilder | undefined {
-  const distances = times.slice(1).map((time, previous) => time - (times[previous] ?? time))
-  const usual = distances.sort()[distances.length >> 1]
-  if (usual === undefined) return uPlot.paths.bars?.({ size: [BAR_SHARE, TIME_LABEL_PX] })
-
-  const width = BAR_SHARE * usual
-  const starts = Array.from(times, (time) => time - width / 2)
-  return uPlot.paths.bars?.({
-    disp: { x0: { unit: 1, values: () => starts }, size: { unit: 1, values: () => [width] } },
-  })
-}
 
 function lineSeries(
-  { times, isDark, hiddenLines, isStepped, hasBars, isShaded, isStacked, valueText = legendValue }: PlotSettings,
+  settings: PlotSettings,
   { label, values }: PlotSettings['lines'][number],
   index: number,
 ): uPlot.Series {
+  const { times, isDark, hiddenLines, isStepped, hasBars, isShaded, isStacked, valueText = legendValue } = settings
   const parts = segments(times, values)
   const x = (plot: uPlot, point: number): number => plot.valToPos(times[point] ?? 0, 'x', true)
   const isShort = (plot: uPlot, [first, last]: Segment): boolean =>
     x(plot, last) - x(plot, first) < MIN_SEGMENT_PX * devicePixelRatio
-  const colour = (opacity: number): string =>
-    `oklch(${isDark ? 0.76 : 0.56} 0.15 ${HUES[index % HUES.length]} / ${opacity})`
+  // A stack is coloured from its bottom, so that a line has the same colour as it has without the stack.
+  const rank = isStacked ? settings.lines.length - 1 - index : index
+  const hue = HUES[rank % HUES.length]
+  const colour = (opacity: number): string => `oklch(${isDark ? 0.76 : 0.56} 0.15 ${hue} / ${opacity})`
   const stroke = colour(1)
+  // The shades of a stack cover each other, and would mix if they were translucent.
+  const shade = isStacked ? `oklch(${isDark ? 0.33 : 0.91} 0.05 ${hue})` : colour(SHADE_OPACITY)
   const common: uPlot.Series = {
     label: legendName(label),
     stroke,
@@ -94,9 +85,9 @@ function lineSeries(
 
   return {
     ...common,
-    dash: index < HUES.length ? undefined : [2 + 2 * Math.floor(index / HUES.length), 3],
+    dash: rank < HUES.length ? undefined : [2 + 2 * Math.floor(rank / HUES.length), 3],
     width: 1.5,
-    fill: isShaded ? colour(SHADE_OPACITY) : undefined,
+    fill: isShaded ? shade : undefined,
     ...(isStepped && { paths: uPlot.paths.stepped?.({ align: 1 }) }),
     gaps: (plot): uPlot.Series.Gaps =>
       parts.slice(1).map(([first], previous) => [x(plot, parts[previous]?.[1] ?? first), x(plot, first)]),

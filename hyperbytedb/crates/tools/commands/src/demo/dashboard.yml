@@ -141,7 +141,7 @@ spec:
       decimalPlaces: 1
       fieldOptions:
         - {fieldName: city, displayName: City, visible: true}
-        - {fieldName: temperature, displayName: Temperature (°C), visible: true}
+        - {fieldName: temperature, displayName: °C, visible: true}
         - {fieldName: wind, displayName: Wind (m/s), visible: true}
       queries:
         - query: |-

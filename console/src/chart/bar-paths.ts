@@ -1,0 +1,25 @@
+import type uPlot from 'uplot'
+
+/** The share of the usual distance between points that a bar fills. */
+const BAR_SHARE = 0.8
+/** A single bar has no distance to go by. */
+const MAX_WIDTH_PX = 60
+
+/** uPlot's own bars all fit the shortest distance between points, which is often that of the last, unfinished window. */
+export function barPaths(times: Float64Array): uPlot.Series.PathBuilder {
+  const distances = times.slice(1).map((time, previous) => time - (times[previous] ?? time))
+  const usualDistance = distances.sort()[distances.length >> 1] ?? Number.MAX_SAFE_INTEGER
+
+  return (plot, line) => {
+    const x = (time: number): number => plot.valToPos(time, 'x', true)
+    const y = (value: number): number => plot.valToPos(value, 'y', true)
+    const width = Math.min(Math.max(BAR_SHARE * (x(usualDistance) - x(0)), 1), MAX_WIDTH_PX * devicePixelRatio)
+
+    const fill = new Path2D()
+    for (const [point, time] of times.entries()) {
+      const value = plot.data[line]?.[point]
+      if (typeof value === 'number') fill.rect(x(time) - width / 2, y(0), width, y(value) - y(0))
+    }
+    return { fill }
+  }
+}
