@@ -40,9 +40,10 @@ fn quoted_messages_exist_in_sources() {
         fs::read_to_string(path).unwrap()
     });
     let sources = read_all_sources();
+    let text = pages.concat();
     let mut message_count = 0;
     let mut missing = Vec::new();
-    for table in pages.concat().split("\n| Message |").skip(1) {
+    for table in text.split("\n| Message |").skip(1) {
         let rows = table
             .lines()
             .skip(2)
