@@ -10,6 +10,8 @@
 //! | `toml on db1 /a/file` | settings for this file on these machines |
 //! | `sh on clone db1`, `toml on clone db1` | steps of the first six pages, after `make run` and with the packages ([`crate::first_pages`]) |
 //! | `sh run terminal` | the last word runs the commands on a terminal, where they print tables |
+//! | `sh step verify`, `toml step new-prefix` | a step of a repair, which a script in `tests/manual/repairs/` takes by this name |
+//! | `text example` | lines that such a script must print, whatever their numbers |
 //! | `text output` | lines that the preceding commands must print, in this order; `…` matches anything |
 
 use std::fs;

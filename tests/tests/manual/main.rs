@@ -13,6 +13,7 @@ mod migration;
 mod monitoring;
 mod proxies;
 mod readme;
+mod repairs;
 
 use process_tests::manual::{IsolatedShell, duckdb, page_blocks};
 use process_tests::node::find_files;
