@@ -2,6 +2,7 @@ import { deepEqual, doesNotMatch, equal, match, ok } from 'node:assert/strict'
 import { test } from 'node:test'
 import { describeDuration, durationLiteral, parseDuration, sumDuration } from '../src/admin/durations'
 import { addSample, averageRates, type CounterSample, formatRate } from '../src/admin/rates'
+import { bucketLabel } from '../src/names'
 import { planDatabase, planPolicyChange } from '../src/admin/schema-plans'
 import { planPassword, planPrivileges, planUser, planUserDrop, type User } from '../src/admin/user-plans'
 import { randomSource } from './random.mjs'
@@ -94,4 +95,13 @@ test('a name may not start or end with a space', () => {
     ok('problem' in planDatabase(name, 'INF', async () => {}))
     ok('problem' in planUser(name, { password: 'x', repeated: 'x' }, false))
   }
+})
+
+test('a bucket is called by its database alone only if it is the default policy or the only one', () => {
+  const all = ['farm/autogen', 'home', 'home/year', 'shed/autogen', 'shed/year']
+
+  deepEqual(
+    all.map((bucket) => bucketLabel(bucket, all)),
+    ['farm', 'home', 'home (retention policy year)', 'shed (retention policy autogen)', 'shed (retention policy year)'],
+  )
 })

@@ -154,7 +154,7 @@ test('the text before a removal names the readings and their sensor, and only th
   const readings = [1n, 2n].map((time) => ({ series, field: 'v', time, content: '85' }))
   const table = { measurement: 'air', mayHaveRollUps: false, hasRaisedFormat: true }
   const plain =
-    'This removes only 2 readings of “air” (room=hall) from the database “home”. Until you reload the page, you can undo that.'
+    'This removes only 2 readings of “air” (room=hall) from the database “home”. You can then undo that on this page.'
 
   equal(removalLead(table, readings, '“home”'), plain)
   equal(

@@ -80,3 +80,17 @@ test('an added cell comes last, fills its row, and moves no other cell', () => {
   )
   equal(cells[0]?.binSize, 7)
 })
+
+test('cells that somebody has arranged with gaps stay where they are when another one changes', () => {
+  const cells = [
+    { name: 'left', width: 3, height: 2 },
+    { name: 'right', xPos: 9, width: 3, height: 2 },
+    { name: 'middle', xPos: 4, yPos: 2, width: 4, height: 2 },
+    { name: 'last', xPos: 9, yPos: 2, width: 2, height: 2 },
+  ]
+
+  for (const move of ['taller', 'shorter', 'wider', 'narrower', 'remove'] as const) {
+    deepEqual(placesOf(moved(cells, 3, move) ?? []).slice(0, 3), placesOf(cells).slice(0, 3), move)
+  }
+  deepEqual(placesOf(moved(cells, 0, 'later') ?? []).slice(2), placesOf(cells).slice(2))
+})

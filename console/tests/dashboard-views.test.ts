@@ -70,6 +70,16 @@ test('a single value without a time is the last row, and without _value the colu
   equal(newestValue([tableOf({ columns: ['_time', 'n', '_value'], values: [[at(1), 3, 'ajar']] })]), 'ajar')
 })
 
+test('a single value of windows without a time is that of the newest window', () => {
+  const windows = [9, 2].map((stop) => ({
+    tags: { stop: String(stop) },
+    columns: ['_value', '_stop'],
+    values: [[stop, at(stop)]],
+  }))
+
+  equal(newestValue([tableOf(...windows)]), 9)
+})
+
 test('a value has the cell’s decimal places, prefix and suffix, and the colour of the threshold that it has reached', () => {
   const colors = [
     { type: 'text', hex: '#00f' },
@@ -84,7 +94,10 @@ test('a value has the cell’s decimal places, prefix and suffix, and the colour
     [1234.56, -0.01, 2n ** 60n, 'on'].map((value) => valueText(value, cell)),
     ['~1,234.6 W', '~0.0 W', '~1,152,921,504,606,846,976.0 W', '~on W'],
   )
-  equal(valueText(0.125, { decimalPlaces: 1, enforceDecimals: false }), '0.125')
+  deepEqual(
+    [10.416667, 4, 0.00123].map((value) => valueText(value, { decimalPlaces: 1, enforceDecimals: false })),
+    ['10.42', '4', '0.0012'],
+  )
   deepEqual([-5, 49, 50, 80, 'on'].map(colourOf), ['#00f', '#00f', 'var(--accent)', '#f00', '#00f'])
 })
 

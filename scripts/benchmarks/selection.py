@@ -1,4 +1,4 @@
-"""Selects the figures that docs/reference/benchmarks.md shows: one for each thing, although several parts may measure it.
+"""Selects the figures of docs/reference/benchmarks.md: one for each thing, although several parts may measure it.
 
 Each function yields the rows of one part, as the name of a block of the page and the cells. Sizes are read from the
 report, because variables such as BENCH_HOSTS change them. `summary` finds its rows by the start of their labels.

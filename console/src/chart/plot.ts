@@ -70,7 +70,10 @@ function lineSeries(
   // The shades of a stack cover each other, and would mix if they were translucent.
   const shade = isStacked ? `oklch(${isDark ? 0.33 : 0.91} 0.05 ${hue})` : colour(SHADE_OPACITY)
   const common: uPlot.Series = {
-    label: legendName(label),
+    label: legendName(
+      label,
+      settings.lines.map((line) => line.label),
+    ),
     stroke,
     show: !hiddenLines.has(label),
     // The legend shows a line's own value, also where a stack draws it higher.

@@ -20,7 +20,7 @@ export interface ChartTable extends TableDescription {
 }
 
 /** An empty policy stands for the default one. */
-type Names = Pick<Bucket, 'database' | 'policy'>
+type Names = Pick<Bucket, 'database' | 'policy' | 'isOnlyPolicy'>
 
 interface Mapping {
   retention_policy: string
@@ -28,7 +28,7 @@ interface Mapping {
   bucketID: string
 }
 
-export const bucketText = (names: Names): string => `“${databaseLabel(names)}”`
+export const bucketText = (names: Names): string => `“${databaseLabel(names, names.isOnlyPolicy)}”`
 
 /** The node also lists a bucket's own names as a mapping, unless another mapping hides them. */
 async function findMapping(names: Names, signal: AbortSignal): Promise<Mapping> {
@@ -56,7 +56,12 @@ export async function findTable(scope: ChartScope, signal: AbortSignal): Promise
   const table = policy?.tables.find(({ measurement }) => measurement === scope.measurement)
   if (!policy || !table) throw new Error(`The database ${bucketText(names)} has no measurement “${scope.measurement}”.`)
 
-  const bucket = { database: names.database, policy: policy.name, policyId: policy.id }
+  const bucket = {
+    database: names.database,
+    policy: policy.name,
+    policyId: policy.id,
+    isOnlyPolicy: policies.length === 1,
+  }
   if (!chartMapping) await checkNotHidden(bucket, policy.is_default, signal)
 
   const queriedPolicy = chartMapping?.retention_policy ?? policy.name

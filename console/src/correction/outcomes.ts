@@ -37,7 +37,7 @@ export function removalLead(
 
   return [
     `This removes only ${counted(readings.length, 'reading')} of ${subject} from the database ${database}.`,
-    'Until you reload the page, you can undo that.',
+    'You can then undo that on this page.',
     table.mayHaveRollUps && 'Roll-ups that were already computed do not change.',
     !table.hasRaisedFormat && 'After its first removal, the node cannot go back to a release that lacks this feature.',
   ]

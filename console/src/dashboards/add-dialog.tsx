@@ -34,7 +34,7 @@ export function AddDialog({ execution, onClose }: { execution: Execution; onClos
   const [newName, setNewName] = useState('')
   const [saving, setSaving] = useState<{ isRunning?: boolean; error?: Error }>({})
 
-  const dashboards = (listed.value ?? []).filter(({ damaged }) => !damaged)
+  const dashboards = (listed.value ?? []).filter(({ damaged, canWrite }) => canWrite && !damaged)
   const id = dashboards.find((dashboard) => dashboard.id === chosenId)?.id ?? NEW_DASHBOARD
   const isComplete = listed.value && name.trim() && (id !== NEW_DASHBOARD || newName.trim())
   const { spec } = execution

@@ -29,6 +29,8 @@ export interface Dashboard {
   name: string
   description?: string
   revision: string
+  /** Whether the user may change and delete it. */
+  canWrite: boolean
   charts: DashboardCell[]
   variables: Variable[]
 }

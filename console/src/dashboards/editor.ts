@@ -18,7 +18,14 @@ export class DashboardEditor {
   private revision = ''
   private isSaving = false
 
-  constructor(private readonly id: string) {}
+  constructor(private readonly id: string) {
+    // The browser asks before a reload loses an edit.
+    const ask = (event: Event): void => event.preventDefault()
+    this.state.listen(() => {
+      if (this.state.value.hasEdits) addEventListener('beforeunload', ask)
+      else removeEventListener('beforeunload', ask)
+    })
+  }
 
   private update(change: Partial<EditorState>): void {
     this.state.value = { ...this.state.value, ...change }

@@ -62,19 +62,44 @@ export function placesOf(cells: DashboardCell[]): Place[] {
     .sort(inReadingOrder)
 }
 
-/** Gives each cell the first place that is free and, in reading order, after the cell before it. */
-function packed(places: Place[]): Place[] {
+/** Gives each cell from `firstRank` on the first place that is free and, in reading order, after the cell before it. */
+function packed(places: Place[], firstRank = 0, start: Pick<Place, 'x' | 'y'> = { x: 0, y: 0 }): Place[] {
   const columns = new Columns()
-  let x = 0
-  let y = 0
+  let { x, y } = start
 
-  return places.map((place) => {
+  return places.map((place, rank) => {
+    if (rank < firstRank) return columns.take(place)
+
     while (x + place.width > COLUMNS || columns.freeRow(x, place.width) > y) {
       x = (x + 1) % COLUMNS
       if (x === 0) y++
     }
     return columns.take({ ...place, x, y })
   })
+}
+
+/** Whether the cells simply follow each other. Otherwise somebody has arranged them, and an edit must not undo that. */
+function flows(places: Place[]): boolean {
+  return packed(places).every(({ x, y }, rank) => x === places[rank]?.x && y === places[rank]?.y)
+}
+
+/** Keeps each cell in its columns, and moves it down only if it would cover the cells before it, or come before them. */
+function pushedDown(places: Place[]): Place[] {
+  const columns = new Columns()
+  let previous = { x: -1, y: 0 }
+
+  return places.map((place) => {
+    const x = Math.min(place.x, COLUMNS - place.width)
+    const y = Math.max(place.y, columns.freeRow(x, place.width), previous.y + Number(x <= previous.x))
+
+    previous = { x, y }
+    return columns.take({ ...place, x, y })
+  })
+}
+
+/** Lets the two cells from `rank` on, which have changed their order, begin where the first of them was. */
+function withPairPlaced(places: Place[], rank: number, start: Place | undefined): Place[] {
+  return [...packed(places.slice(0, rank + 2), rank, start), ...places.slice(rank + 2)]
 }
 
 function withPlaces(cells: DashboardCell[], places: Place[]): DashboardCell[] {
@@ -87,9 +112,11 @@ function withPlaces(cells: DashboardCell[], places: Place[]): DashboardCell[] {
 export function moved(cells: DashboardCell[], index: number, move: Move): DashboardCell[] | undefined {
   const places = placesOf(cells)
   const rank = places.findIndex((place) => place.index === index)
+  const before = [...places]
+  const settled = flows(before) ? packed : pushedDown
   const [place] = rank < 0 ? [] : places.splice(rank, 1)
   if (!place) return undefined
-  if (move === 'remove') return withPlaces(cells, packed(places))
+  if (move === 'remove') return withPlaces(cells, settled(places))
 
   const step = (more: Move, less: Move): number => Number(move === more) - Number(move === less)
   const width = place.width + step('wider', 'narrower')
@@ -99,7 +126,8 @@ export function moved(cells: DashboardCell[], index: number, move: Move): Dashbo
   if (!fits || newRank < 0 || newRank > places.length) return undefined
 
   places.splice(newRank, 0, { ...place, width, height })
-  return withPlaces(cells, packed(places))
+  const pairRank = Math.min(rank, newRank)
+  return withPlaces(cells, settled(newRank === rank ? places : withPairPlaced(places, pairRank, before[pairRank])))
 }
 
 /** Adds a cell after the last one, in the same row if it fits there. No other cell moves. */

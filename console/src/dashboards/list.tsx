@@ -39,7 +39,7 @@ function ImportOutcome({ report: { dashboards, leftOut } }: { report: ImportRepo
       )}
       {canBeApplied && (
         <>
-          <p>This command also creates the file’s buckets and tasks:</p>
+          <p>This command also creates the file’s databases and tasks:</p>
           <Command text="hyperbytedb influx apply -f FILE" />
         </>
       )}
@@ -58,7 +58,7 @@ function Name({ dashboard: { id, name, description, damaged } }: { dashboard: Li
 
 function DashboardList(): JSX.Element {
   const loaded = useLoaded('dashboards', listDashboards)
-  const canEdit = useAccess().dashboards.write
+  const canCreate = useAccess().dashboards.write
   const [imported, setImported] = useState<{ report?: ImportReport; error?: Error }>({})
   const [doomed, setDoomed] = useState<ListedDashboard>()
 
@@ -95,7 +95,7 @@ function DashboardList(): JSX.Element {
   const columns: Column<ListedDashboard>[] = [
     { name: 'Name', cell: (dashboard) => <Name dashboard={dashboard} /> },
     { name: 'Cells', kind: 'number', cell: ({ cells }) => count(cells.length) },
-    ...(canEdit ? [{ name: '', kind: 'action' as const, cell: deleteButton }] : []),
+    { name: '', kind: 'action', cell: (dashboard) => dashboard.canWrite && deleteButton(dashboard) },
   ]
   const advice = (
     <>
@@ -106,7 +106,7 @@ function DashboardList(): JSX.Element {
   )
 
   return (
-    <Page title="Dashboards" tools={canEdit && importButton}>
+    <Page title="Dashboards" tools={canCreate && importButton}>
       <Problem error={imported.error} />
       {imported.report && <ImportOutcome report={imported.report} />}
       <List
@@ -114,7 +114,7 @@ function DashboardList(): JSX.Element {
         loaded={loaded}
         id={({ id }) => id}
         columns={columns}
-        empty={<span class="hint">No dashboards yet.{canEdit && advice}</span>}
+        empty={<span class="hint">No dashboards yet.{canCreate && advice}</span>}
       />
       {doomed && (
         <DeleteDialog

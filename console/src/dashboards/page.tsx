@@ -6,7 +6,6 @@ import { Loading } from '../parts/list'
 import { Page } from '../parts/page'
 import { Problem } from '../parts/problem'
 import { go, link } from '../route'
-import { useAccess } from '../server/access'
 import { hasStatus } from '../server/request'
 import { useShared } from '../shared'
 import { Board } from './board'
@@ -62,7 +61,7 @@ function OpenDashboard(props: {
 }): JSX.Element {
   const { dashboard, editor, parameters } = props
   const { saveError, hasEdits } = useShared(editor.state)
-  const canEdit = useAccess().dashboards.write
+  const canEdit = dashboard.canWrite
   const [dialog, setDialog] = useState<'rename' | 'delete'>()
   const [download, setDownload] = useState<{ error?: Error }>()
 

@@ -11,6 +11,7 @@ export interface ListedDashboard {
   name: string
   description?: string
   cells: unknown[]
+  canWrite: boolean
   /** Why the stored point is no dashboard. */
   damaged?: string
 }
@@ -49,7 +50,7 @@ export async function createDashboard({
   description,
   charts,
   variables,
-}: Omit<Dashboard, 'id' | 'revision'>): Promise<Dashboard> {
+}: Omit<Dashboard, 'id' | 'revision' | 'canWrite'>): Promise<Dashboard> {
   return wholeDashboard(await json(PATH, { method: 'POST', body: jsonBody({ name, description, charts, variables }) }))
 }
 

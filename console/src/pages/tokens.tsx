@@ -7,6 +7,7 @@ import { NewTokenDialog } from '../parts/new-token'
 import { Page } from '../parts/page'
 import { link } from '../route'
 import { useSession } from '../server/access'
+import { loadBucketNames } from '../server/buckets'
 import { describePermission, describeRevocation, loadTokens, revokeToken, type Token } from '../server/tokens'
 
 const POLL_INTERVAL_MS = 10_000
@@ -14,6 +15,7 @@ const POLL_INTERVAL_MS = 10_000
 export function Tokens(): JSX.Element {
   const isOpen = useSession().session?.authentication === false
   const loaded = useLoaded('tokens', loadTokens, POLL_INTERVAL_MS)
+  const buckets = useLoaded('buckets', loadBucketNames, POLL_INTERVAL_MS).value ?? []
   const [isCreating, setCreating] = useState(false)
   const close = (): void => {
     setCreating(false)
@@ -53,7 +55,12 @@ export function Tokens(): JSX.Element {
           },
           { name: 'User', cell: ({ user }) => user },
           { name: 'Status', cell: ({ status }) => status },
-          { name: 'Rights', kind: 'long', cell: ({ permissions }) => permissions.map(describePermission).join(', ') },
+          {
+            name: 'Rights',
+            kind: 'long',
+            cell: ({ permissions }) =>
+              permissions.map((permission) => describePermission(permission, buckets)).join(', '),
+          },
           { name: '', kind: 'action', cell: revokeButton },
         ]}
       />

@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { useLoaded } from '../loaded'
 import { bucketLabel } from '../names'
+import { link } from '../route'
 import { useSession } from '../server/access'
 import { loadBucketNames, loadOrganizationName } from '../server/buckets'
 import { createToken, describePermission, type Permission } from '../server/tokens'
@@ -20,8 +21,6 @@ const ALL_BUCKETS: Resource = { type: 'buckets' }
 
 /** Many programs look up the organization before they use a bucket. This page is for admins, who may all grant it. */
 const READ_ORGANIZATION: Permission = { action: 'read', resource: { type: 'orgs' } }
-
-const labelOf = ({ name }: Resource): string => (name === undefined ? 'all databases' : bucketLabel(name))
 
 const loadResources = async (signal: AbortSignal): Promise<Resource[]> => [
   ALL_BUCKETS,
@@ -45,6 +44,8 @@ function TokenForm({ onCreated, onCancel }: FormProps): JSX.Element {
   const [permissions, setPermissions] = useState<Permission[]>([])
   const [error, setError] = useState<Error>()
   const [isRunning, setRunning] = useState(false)
+  const buckets = (resources.value ?? []).flatMap(({ name }) => name ?? [])
+  const labelOf = ({ name }: Resource): string => (name === undefined ? 'all databases' : bucketLabel(name, buckets))
   const granted = [...permissions, READ_ORGANIZATION]
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault()
@@ -84,9 +85,16 @@ function TokenForm({ onCreated, onCancel }: FormProps): JSX.Element {
           { name: 'Write', cell: (resource) => checkbox('write', resource) },
         ]}
       />
+      {resources.value && buckets.length === 0 && (
+        <p class="hint">
+          There is no database yet. For a token that is limited to one, <a href={link('overview')}>create it</a> first.
+        </p>
+      )}
       <p>Some clients, such as Home Assistant, need Read as well as Write.</p>
       <p class="statement" aria-live="polite">
-        {permissions.length ? granted.map(describePermission).join(', ') : 'Choose at least one right.'}
+        {permissions.length
+          ? granted.map((permission) => describePermission(permission, buckets)).join(', ')
+          : 'Choose at least one right.'}
       </p>
       <Problem error={error} />
       <footer>

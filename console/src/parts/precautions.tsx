@@ -32,10 +32,10 @@ function OpenNode(): JSX.Element | null {
     <section class={`precaution ${isLocal ? 'faint' : 'exposed'}`} aria-label="Authentication">
       <p>
         {isLocal
-          ? 'Authentication is off, but the node listens only on its own machine.'
+          ? 'Authentication is off, but the node’s HTTP port is open only to its own machine.'
           : 'Authentication is off: everybody who reaches this node can read, change and drop all data.'}{' '}
-        To turn it on, give your clients <a href={link('tokens')}>tokens</a>, put this in the node’s configuration, and
-        restart it:
+        To turn it on, give your clients <a href={link('tokens')}>tokens</a>, and restart the node with this in the file
+        of its <code>--config</code>, or with <code>HYPERBYTEDB__AUTH__ENABLED=true</code>:
       </p>
       <Command text={'[auth]\nenabled = true'} />
     </section>
@@ -59,7 +59,10 @@ export function BackupNotice(): JSX.Element | null {
   }
   return (
     <section class="precaution" aria-label="Backup">
-      <p>This node knows of no backup since it started. This command makes one, best in a directory on another disk:</p>
+      <p>
+        This node knows of no backup since it started. To make one, put a directory on another disk in place of{' '}
+        <code>~/backups</code>:
+      </p>
       <Command
         text={`hyperbytedb backup --url ${word(clientUrl())}${user ? ` --user ${word(user)}` : ''} --to ~/backups`}
       />

@@ -21,6 +21,8 @@ export interface Bucket {
   database: string
   policy: string
   policyId: string
+  /** Whether its database has no other policy. */
+  isOnlyPolicy?: boolean
 }
 
 export interface Series {

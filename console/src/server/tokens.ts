@@ -32,8 +32,9 @@ export const revokeToken = (id: string): Promise<Response> => request(`${PATH}/$
 
 export const describeRevocation = (id: string): string => `DELETE /${PATH}/${id}`
 
-export function describePermission({ action, resource: { type, id, name } }: Permission): string {
-  if (name !== undefined) return `${action} ${type === 'buckets' ? bucketLabel(name) : name}`
+/** `buckets` has the names of all buckets. */
+export function describePermission({ action, resource: { type, id, name } }: Permission, buckets: string[]): string {
+  if (name !== undefined) return `${action} ${type === 'buckets' ? bucketLabel(name, buckets) : name}`
 
   const kind = type === 'buckets' ? 'databases' : type
   return `${action} ${id === undefined ? `all ${kind}` : `${kind}/${id}`}`

@@ -61,7 +61,8 @@ const REMEDIES: [(&str, &str); 7] = [
     ),
 ];
 
-pub const NOTES: &str = "`hyperbytedb influx` and `hyperbytedb influxd` accept the command lines of InfluxDB's programs.\n\n\
+pub const NOTES: &str = "A running node has a web console, by default at http://127.0.0.1:8086/console/.\n\n\
+    `hyperbytedb influx` and `hyperbytedb influxd` accept the command lines of InfluxDB's programs.\n\n\
     The manual begins with docs/README.md. The packages and the full image have it in /usr/share/doc/hyperbytedb, and the \
     tarball and the repository in their top directory.";
 

@@ -36,7 +36,7 @@ pub static PAGE: ConsoleFile = ConsoleFile {
 };
 
 /// The script that the page fetches when it first shows dashboards.
-pub static DASHBOARDS_SCRIPT: ConsoleFile = ConsoleFile {
+pub static DASHBOARDS: ConsoleFile = ConsoleFile {
     text: include_str!(concat!(env!("OUT_DIR"), "/console-dashboards")),
     content_type: "text/javascript; charset=utf-8",
     compressed: OnceLock::new(),

@@ -303,6 +303,30 @@ impl RouteBackends {
         correct::handle(&self.write, &self.engine, self.cluster.as_ref(), request).await
     }
 
+    async fn query_influxql(
+        &self,
+        request: &mut HttpRequest,
+        unknown_page: Option<UnknownPage>,
+    ) -> Result<HttpResponse, HttpError> {
+        query::handle(
+            &self.reads,
+            &self.engine,
+            request,
+            unknown_page,
+            &self.statements,
+            self.max_row_limit,
+        )
+        .await
+    }
+
+    fn serve_console(
+        &self,
+        file: &console::ConsoleFile,
+        request: &HttpRequest,
+    ) -> Result<HttpResponse, HttpError> {
+        console::serve(file, &request.headers, self.console_enabled)
+    }
+
     async fn query_flux(
         &self,
         request: &mut HttpRequest,
@@ -334,17 +358,7 @@ impl RouteBackends {
         }
 
         match route.action {
-            RouteAction::Query => {
-                Box::pin(query::handle(
-                    &self.reads,
-                    engine,
-                    request,
-                    unknown_page,
-                    &self.statements,
-                    self.max_row_limit,
-                ))
-                .await
-            }
+            RouteAction::Query => Box::pin(self.query_influxql(request, unknown_page)).await,
             RouteAction::Sql => Box::pin(sql::handle(&self.reads, request)).await,
             RouteAction::Write if route_table::has_wal_entries(&request.headers) => {
                 Box::pin(replicate::handle(cluster, request)).await
@@ -405,14 +419,8 @@ impl RouteBackends {
             RouteAction::Correct => Box::pin(self.correct(request)).await,
             RouteAction::Digest => Box::pin(backup::digest(&self.reads, engine, request)).await,
             RouteAction::Migration => Box::pin(self.migrate(request)).await,
-            RouteAction::Console => {
-                console::serve(&console::PAGE, &request.headers, self.console_enabled)
-            }
-            RouteAction::ConsoleDashboards => console::serve(
-                &console::DASHBOARDS_SCRIPT,
-                &request.headers,
-                self.console_enabled,
-            ),
+            RouteAction::Console => self.serve_console(&console::PAGE, request),
+            RouteAction::ConsoleDashboards => self.serve_console(&console::DASHBOARDS, request),
             RouteAction::Root => {
                 console::root(&request.headers, self.console_enabled, self.replaces_v2)
             }

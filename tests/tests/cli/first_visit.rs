@@ -3,7 +3,7 @@
 use std::fs;
 
 use process_tests::node::find_files;
-use process_tests::{Node, Sandbox, binary, tools};
+use process_tests::{Node, Sandbox, advice, binary, tools};
 use serde_json::{Value, json};
 
 /// The exit status and the output of `hyperbytedb health` on a terminal.
@@ -68,7 +68,7 @@ fn health_prints_sentences_on_a_terminal_and_json_to_a_pipe_with_the_same_status
 }
 
 #[test]
-fn node_knows_of_a_backup_only_once_one_is_complete() {
+fn node_knows_of_a_backup_only_once_one_of_all_databases_is_complete() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
@@ -84,8 +84,32 @@ fn node_knows_of_a_backup_only_once_one_is_complete() {
     let place = sandbox.path().join("backups");
     tools::run(
         sandbox
+            .command(&["backup", "--db", "d", "--url", node.url(), "--to"])
+            .arg(&place),
+    );
+    assert_eq!(precautions(), expected(false));
+
+    tools::run(
+        sandbox
             .command(&["backup", "--url", node.url(), "--to"])
             .arg(place),
     );
     assert_eq!(precautions(), expected(true));
+}
+
+#[test]
+fn first_token_is_created_after_following_the_advice_of_its_refusal() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    let create = || sandbox.command(&["token", "create", "--write", "d", "--url", node.url()]);
+
+    let refusal = create().output().unwrap();
+    advice::follow_against(
+        &String::from_utf8_lossy(&refusal.stderr),
+        "hyperbytedb query",
+        node.url(),
+    );
+
+    tools::run(&mut create());
 }

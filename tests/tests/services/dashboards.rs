@@ -115,6 +115,52 @@ fn dashboard_is_replaced_only_with_its_current_revision_and_until_it_is_deleted(
 }
 
 #[test]
+fn save_that_is_repeated_after_a_lost_response_is_no_conflict() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
+    let dashboard = api.create("first");
+
+    let saved = api.rename(&dashboard, "second").json();
+    let repeated = api.rename(&dashboard, "second");
+
+    assert_eq!((repeated.status, repeated.json()), (200, saved));
+}
+
+#[test]
+fn merge_of_a_backup_brings_a_deleted_dashboard_back_and_keeps_the_edits_of_others() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
+    let [deleted, edited] = ["deleted", "old"].map(|name| api.create(name));
+    let place = sandbox.path().join("backups");
+    tools::run(
+        sandbox
+            .command(&["backup", "--url", node.url(), "--to"])
+            .arg(&place),
+    );
+
+    api.expect(204, "DELETE", &path(&deleted), &Value::Null);
+    api.rename(&edited, "edited");
+    assert_eq!(api.names(), ["edited"]);
+
+    let merge = [
+        "restore",
+        "--merge",
+        "--db",
+        "_dashboards",
+        "--apply",
+        "--url",
+        node.url(),
+        "--from",
+    ];
+    tools::run(sandbox.command(&merge).arg(&place));
+
+    assert_eq!(api.names(), ["deleted", "edited"]);
+    assert_eq!(api.get(&path(&deleted)), deleted);
+}
+
+#[test]
 fn one_of_several_simultaneous_saves_wins_and_the_others_get_409() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();

@@ -20,7 +20,10 @@ function nanoseconds(time: string): bigint {
   return BigInt(Date.parse(time)) * 1_000_000n + BigInt(fraction.padEnd(9, '0').slice(3, 9))
 }
 
-/** The newest value of all tables. Of values without a time, the last one counts. */
+/**
+ * The newest value of all tables. A value without a time has that of its window's end, as in InfluxDB, and of
+ * several such values the last one counts.
+ */
 export function newestValue(tables: Table[]): Cell | undefined {
   let newest: { value: Cell; time: bigint } | undefined
   let last: Cell | undefined
@@ -28,16 +31,20 @@ export function newestValue(tables: Table[]): Cell | undefined {
   for (const table of tables) {
     for (const series of table.series()) {
       const places = valuePlaces(series, table)
-      const timePlace = timePlaceOf(series, table) ?? -1
+      const timePlace = timePlaceOf(series, table)
+      const stopPlace = series.places.get('_stop') ?? -1
 
       for (const row of series.rows) {
         const value = places.map((place) => row[place] ?? null).find((cell) => cell !== null && !Number.isNaN(cell))
         if (value === undefined) continue
 
         last = value
-        const timeText = row[timePlace]
+        const timeText = row[timePlace ?? stopPlace]
         const time = isTime(timeText) ? nanoseconds(timeText as string) : undefined
-        if (time !== undefined && (!newest || time > newest.time)) newest = { value, time }
+        if (time === undefined) continue
+
+        const winsTie = timePlace === undefined && time === newest?.time
+        if (!newest || time > newest.time || winsTie) newest = { value, time }
       }
     }
   }

@@ -1,5 +1,4 @@
 /** How a cell's options turn a number into a text and a colour. */
-import { legendValue } from '../../chart/labels'
 import type { Cell } from '../../server/query'
 import { asNumber, asRecords, asText, type DashboardCell } from '../document'
 
@@ -24,18 +23,23 @@ function fixedFormat(digits: number): Intl.NumberFormat {
   return format
 }
 
-/** `undefined` if the cell shows as many as the number needs. */
+/** `undefined` if the cell does not fix them. */
 export function decimalPlacesOf({ decimalPlaces, enforceDecimals }: DashboardCell): number | undefined {
   const digits = enforceDecimals === false ? undefined : asNumber(decimalPlaces)
   return digits === undefined ? undefined : Math.min(Math.max(Math.round(digits), 0), DECIMAL_PLACES_MAX)
 }
 
-export function numberText(value: number | bigint, cell: DashboardCell): string {
-  const digits = decimalPlacesOf(cell)
-  if (digits === undefined && typeof value === 'number') return Number.isFinite(value) ? legendValue(value) : `${value}`
+/** As in InfluxDB, a fraction gets two decimal places. A number that would then look like 0 gets more. */
+function automaticPlaces(value: number | bigint): number {
+  if (typeof value === 'bigint' || Number.isInteger(value) || !Number.isFinite(value)) return 0
 
+  const leadingZeros = -Math.floor(Math.log10(Math.abs(value))) - 1
+  return Math.min(2 + Math.max(leadingZeros, 0), DECIMAL_PLACES_MAX)
+}
+
+export function numberText(value: number | bigint, cell: DashboardCell): string {
   // A small negative number must not become "-0.00".
-  return fixedFormat(digits ?? 0)
+  return fixedFormat(decimalPlacesOf(cell) ?? automaticPlaces(value))
     .format(value)
     .replace(/^-(?=[0.]+$)/, '')
 }

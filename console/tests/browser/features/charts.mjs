@@ -117,15 +117,18 @@ export const phone_shows_the_chart_without_scrolling_and_a_ranking_as_bars = (br
 }
 
 export const legend_fits_a_phone_and_keeps_the_ends_of_long_names = (browser, node) => {
-  const sensor = (end) => `sensor.${'shelly_plus_plug_s_'.repeat(4)}${end}`
+  const sensor = (end) => `sensor.shelly_plus_plug_s_${end}_${'wall_multisensor_'.repeat(3)}${end}`
   const lines = ['kitchen', 'cellar'].flatMap((end) =>
     series(9, MINUTE_MS, () => `W,entity_id=${sensor(end)} value=1234.5678`),
   )
   const test = async (page) => {
     await go(page, 'query', { db: DB, q: 'SELECT value FROM W WHERE $time GROUP BY entity_id' })
-    const end = page.locator('.u-legend').getByText(/^[^=]*kitchen$/)
+    const end = page.locator('.u-legend .end', { hasText: 'kitchen' })
     await end.waitFor()
     await page.locator('.u-over').hover()
+
+    const middle = await page.locator('.u-legend .middle', { hasText: /^kitchen/ }).boundingBox()
+    ok(middle.width > 60, `only ${middle.width} pixels show what tells the line apart`)
 
     const { x, width } = await end.boundingBox()
     ok(x > 0 && x + width < PHONE.width, `the end of the name is at ${x + width}`)

@@ -94,12 +94,15 @@ export async function tokens_are_created_shown_once_and_revoked(browser, node) {
     await button(page, 'New token…').click()
     await field(dialog, 'Description').fill(HOSTILE)
     equal(await button(dialog, 'Create token').isDisabled(), true)
-    await dialog.getByLabel(`read ${DATABASE}`, { exact: true }).check()
+    await dialog.getByLabel(`read ${DATABASE} (retention policy autogen)`, { exact: true }).check()
     await assertAccessible(page, 'tokens-new')
     await button(dialog, 'Create token').click()
     const token = await settings(dialog, 'Token').textContent()
     await submit(page, 'Done')
-    await page.getByRole('row', { name: HOSTILE }).getByText(`read ${DATABASE}, read all orgs`).waitFor()
+    await page
+      .getByRole('row', { name: HOSTILE })
+      .getByText(`read ${DATABASE} (retention policy autogen), read all orgs`)
+      .waitFor()
     equal((await page.content()).includes(token), false)
     await assertAccessible(page, 'tokens')
 

@@ -122,17 +122,16 @@ impl ActiveBackups {
         }
     }
 
-    /// Whether a client has copied a backup, at least of one database, since the node started.
+    /// Whether a client has copied a backup of all databases since the node started.
     #[must_use]
     pub fn has_completed_one(&self) -> bool {
         self.has_completed_one.load(Ordering::Relaxed)
     }
 
     fn record_completion(&self, backup: &Backup) {
-        self.has_completed_one.store(true, Ordering::Relaxed);
-
         // A backup of a single database does not cover the others.
         if backup.manifest.database.is_none() {
+            self.has_completed_one.store(true, Ordering::Relaxed);
             gauge!(LAST_BACKUP_TIME).set(backup.manifest.taken_ns as f64 / 1e9);
         }
     }

@@ -40,7 +40,7 @@ pub fn describe(request: &HttpRequest, is_auth_enabled: bool, engine: &Engine) -
             "tasks": rights(ResourceType::Tasks),
             "secrets": rights(ResourceType::Secrets),
             "dashboards": {
-                "read": may_use_dashboard(&identity, Action::Read, None),
+                "read": may_use_dashboard(&identity, Action::Read, None) || identity.can_manage_any(Action::Read, ResourceType::Dashboards),
                 "write": may_use_dashboard(&identity, Action::Write, None),
             },
         })

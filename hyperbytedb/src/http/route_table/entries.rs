@@ -312,7 +312,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Returns, replaces or deletes a dashboard. `PUT` takes the dashboard as `GET` has returned it, \
-        with your changes. If its `revision` is no longer the stored one, the status is 409, and nothing changes.\n\n\
+        with your changes; its `canWrite` says whether you may. If its `revision` is no longer the stored one, the status is 409, and nothing changes.\n\n\
         | `{id}` | Method | Effect |\n\
         |---|---|---|\n\
         | `ID/template` | `GET` | returns the dashboard and its variables as a template in JSON |\n\
@@ -410,7 +410,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `user` | The user's name; `null` if authentication is off or no admin exists yet. |\n\
         | `admin` | Whether the caller has admin privileges. Everybody has them if authentication is off. |\n\
         | `databases` | The databases that the caller may read or write, each with `name`, `read` and `write`. |\n\
-        | `tasks`, `secrets`, `dashboards` | The caller's rights on all of them, as `read` and `write`. |",
+        | `tasks`, `secrets`, `dashboards` | The caller's rights on all of them, as `read` and `write`. For `read`, one dashboard is enough. |",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/session""#,
         ..Route::new("/api/v1/session", "GET", RouteAction::Session)
     },
@@ -445,7 +445,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     Route {
         description: "Tells the console's Overview what protects the node's data. `listens_locally` says whether the HTTP \
         port is open only to the node's own machine, and `has_s3_mirror` whether the node is configured to have an S3 mirror. \
-        `has_made_backup` says whether a backup has been completed since the node started.",
+        `has_made_backup` says whether a backup of all databases has been completed since the node started.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/precautions""#,
         ..Route::for_admins("/api/v1/precautions", "GET", RouteAction::Precautions)
     },

@@ -115,6 +115,12 @@ fn token_needs_the_permission_for_dashboards_and_no_other_to_store_the_first_one
         [true, true, false]
     );
     assert_eq!(rights(Api(node.client(), &narrow), &other), [false; 3]);
+
+    // The console offers its page and its edits by these members.
+    let narrow = Api(node.client(), &narrow);
+    assert_eq!(narrow.get("/api/v1/session")["dashboards"]["read"], true);
+    assert_eq!(narrow.list("")[0]["canWrite"], true);
+    assert_eq!(Api(node.client(), &reader).list("")[0]["canWrite"], false);
 }
 
 #[test]

@@ -6,7 +6,7 @@ mod store;
 
 use auth::{DASHBOARDS_DATABASE, Identity, generate_id};
 use dashboards::{Dashboard, to_template};
-use serde_json::json;
+use serde_json::{Value, json};
 use storage::{Action, ResourceId, ResourceType};
 
 pub(crate) use self::import::{import, store_migrated};
@@ -27,6 +27,12 @@ type Result<T> = std::result::Result<T, ApiError>;
 pub fn may_use(identity: &Identity, action: Action, id: Option<ResourceId>) -> bool {
     identity.can_manage(action, ResourceType::Dashboards, id)
         || identity.can_use_policy(action, DASHBOARDS_DATABASE, None)
+}
+
+/// Adds whether the sender may change the dashboard, because a permission may be for a single one.
+fn with_rights(mut json: Value, request: &ApiRequest, id: ResourceId) -> Value {
+    json["canWrite"] = may_use(&request.identity, Action::Write, Some(id)).into();
+    json
 }
 
 /// Checks the parameters that name the organization, and returns its id.
@@ -99,7 +105,10 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
     })?;
 
     let (listed, links) = page.select(listed, |(id, _)| *id);
-    let dashboards: Vec<_> = listed.into_iter().map(|(_, json)| json).collect();
+    let dashboards: Vec<_> = listed
+        .into_iter()
+        .map(|(id, json)| with_rights(json, request, id))
+        .collect();
     Ok(ApiResponse::ok(
         json!({"links": links, "dashboards": dashboards}),
     ))
@@ -108,7 +117,11 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
 pub(crate) fn get(node: &Management, request: &ApiRequest, id: ResourceId) -> Result<ApiResponse> {
     let organization = organization_id(node, request)?;
     let record = find_record(node, id)?;
-    Ok(ApiResponse::ok(json::whole(id, record, organization)))
+    Ok(ApiResponse::ok(with_rights(
+        json::whole(id, record, organization),
+        request,
+        id,
+    )))
 }
 
 pub(crate) fn template(node: &Management, id: ResourceId) -> Result<ApiResponse> {
@@ -126,7 +139,11 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     let id = generate_id();
     let record = new_record(node, body.merge_into(Dashboard::default())?);
     node.dashboards.lock().save(id, &record)?;
-    Ok(ApiResponse::created(json::whole(id, record, organization)))
+    Ok(ApiResponse::created(with_rights(
+        json::whole(id, record, organization),
+        request,
+        id,
+    )))
 }
 
 pub(crate) fn replace(
@@ -139,16 +156,31 @@ pub(crate) fn replace(
 
     let writer = node.dashboards.lock();
     let stored = find_record(node, id)?;
-    if body.revision.as_ref() != Some(&stored.revision) {
+    let is_current = body.revision.as_ref() == Some(&stored.revision);
+    let dashboard = body.merge_into(stored.dashboard.clone())?;
+
+    // A client whose response was lost repeats its save with the revision that it had before.
+    if !is_current && dashboard == stored.dashboard {
+        return Ok(ApiResponse::ok(with_rights(
+            json::whole(id, stored, organization),
+            request,
+            id,
+        )));
+    }
+    if !is_current {
         return Err(ApiError::new(
             ErrorCode::EditConflict,
             "the dashboard was changed after you read it; read it again, and send your changes with its new revision",
         ));
     }
 
-    let record = next_record(node, &stored, body.merge_into(stored.dashboard.clone())?);
+    let record = next_record(node, &stored, dashboard);
     writer.save(id, &record)?;
-    Ok(ApiResponse::ok(json::whole(id, record, organization)))
+    Ok(ApiResponse::ok(with_rights(
+        json::whole(id, record, organization),
+        request,
+        id,
+    )))
 }
 
 pub(crate) fn delete(node: &Management, id: ResourceId) -> Result<ApiResponse> {

@@ -224,6 +224,9 @@ pub(crate) fn me(node: &Management, request: &ApiRequest) -> Result<ApiResponse,
     })
 }
 
+const NO_ADMIN: &str = "user not found: create an admin first, with a password of your own: \
+    `hyperbytedb query \"CREATE USER admin WITH PASSWORD 'PASSWORD' WITH ALL PRIVILEGES\"`";
+
 /// The user behind a request. While authentication is off, that is the first admin.
 pub(crate) fn requesting_user<'a>(
     identity: &Identity,
@@ -236,7 +239,7 @@ pub(crate) fn requesting_user<'a>(
         .users
         .iter()
         .find(|user| user.admin)
-        .ok_or_else(|| ApiError::new(ErrorCode::NotFound, "user not found: create an admin first"))
+        .ok_or_else(|| ApiError::new(ErrorCode::NotFound, NO_ADMIN))
 }
 
 pub(crate) fn user_path(id: ResourceId) -> String {

@@ -277,6 +277,13 @@ impl Identity {
         })
     }
 
+    /// Like [`Identity::can_manage`], but a permission for any single resource of the type is enough.
+    #[must_use]
+    pub fn can_manage_any(&self, action: Action, resource: ResourceType) -> bool {
+        self.is_admin()
+            || matches!(self, Identity::User(user) if user.rights.covers_any(action, resource))
+    }
+
     /// Returns true if the identity may do all that a permission allows, and so may pass it on.
     #[must_use]
     pub fn has_permission(&self, permission: &Permission) -> bool {

@@ -157,6 +157,12 @@ impl Rights {
             .any(|granted| granted.covers(wanted))
     }
 
+    pub(crate) fn covers_any(&self, action: Action, resource: ResourceType) -> bool {
+        self.permissions
+            .iter()
+            .any(|granted| granted.action == action && granted.resource == resource)
+    }
+
     pub(crate) fn has_all_buckets(&self, action: Action) -> bool {
         self.covers(&Permission {
             action,

@@ -22,7 +22,9 @@ use self::summary::HealthReport;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// Check the health of the configured node
+/// Check the health of the configured node.
+///
+/// On a terminal, the command prints sentences. To a pipe or a file, as with `hyperbytedb health | cat`, it prints the node's JSON.
 #[derive(Debug, Clone, Args)]
 pub struct HealthCommand {
     /// Only check that the node is ready for queries and writes, even if it has lost data
@@ -46,8 +48,9 @@ pub fn run(command: &HealthCommand, config: &Config, file: Option<&Path>) -> Exi
         && std::io::stderr().is_terminal()
         && let Ok(body) | Err(ConnectionError::Rejected(body)) = &outcome
         && let Ok(report) = serde_json::from_str::<HealthReport>(body)
+        && let Some(summary) = report.summary(outcome.is_ok())
     {
-        print(&report.summary());
+        print(&summary);
         return if outcome.is_ok() {
             ExitCode::SUCCESS
         } else {

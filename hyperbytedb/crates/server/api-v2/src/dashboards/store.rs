@@ -1,8 +1,8 @@
 //! Keeps each dashboard as one point of the database `_dashboards`, so that the WAL, replication, backups and S3 treat it like
 //! any other data.
 //!
-//! A save overwrites the point, and the storage engine's versions let the later save win. A deletion overwrites it with a
-//! marker. That needs no tombstone, and tells a later run of a migration not to bring the dashboard back.
+//! A save overwrites the point, and the storage engine's versions let the later save win. A deletion deletes it, so that a merge
+//! of a backup can bring it back. It also leaves a marker, which tells a later run of a migration not to do so.
 
 use std::sync::Arc;
 
@@ -14,8 +14,8 @@ use replication::{Duty, SchemaChanger};
 use serde::{Deserialize, Serialize};
 use services::write::{WriteDestination, WriteError, WriteService};
 use storage::{
-    DEFAULT_POLICY, Engine, OldNamePolicy, PointOrder, PolicyChange, ResourceId, SchemaChange,
-    SeriesFilter, StorageError, TableName,
+    DEFAULT_POLICY, Engine, MeasurementScope, OldNamePolicy, PointOrder, PolicyChange, ResourceId,
+    SchemaChange, SeriesFilter, SeriesPredicate, StorageError, TableName,
 };
 use tokio::runtime::Handle;
 use twox_hash::XxHash3_64;
@@ -27,6 +27,8 @@ const ID_TAG: &str = "id";
 const JSON_FIELD: &str = "json";
 /// 2100-01-01. A time in the past would expire as soon as somebody gave every database a retention.
 const POINT_TIME_NS: i64 = 4_102_444_800_000_000_000;
+/// A dashboard that has come back is read after its marker, and so counts.
+const MARKER_TIME_NS: i64 = POINT_TIME_NS - 1;
 const DELETED_MARKER: &str = "deleted";
 /// Bounds the dashboards that a list has in memory at once.
 const READ_MEMORY_BYTES: usize = 256 << 20;
@@ -67,9 +69,9 @@ impl Place {
     }
 
     /// The id of the dashboard that belongs here, unless somebody has written a point where none does.
-    fn proper_id(&self) -> Option<ResourceId> {
+    fn proper_id(&self, proper_time_ns: i64) -> Option<ResourceId> {
         let id = ResourceId::parse(self.tags.get(ID_TAG)?)?;
-        (self.time_ns == POINT_TIME_NS && self.tags == Self::of(id).tags).then_some(id)
+        (self.time_ns == proper_time_ns && self.tags == Self::of(id).tags).then_some(id)
     }
 
     /// An id by which a stray point can be deleted. It is the same on all nodes.
@@ -99,9 +101,14 @@ impl Entry {
             _ => None,
         });
 
-        let proper_id = place.proper_id();
+        let is_marker = json == Some(DELETED_MARKER.as_bytes());
+        let proper_id = place.proper_id(if is_marker {
+            MARKER_TIME_NS
+        } else {
+            POINT_TIME_NS
+        });
         let content = match (json, proper_id) {
-            (Some(json), _) if json == DELETED_MARKER.as_bytes() => Content::Deleted,
+            _ if is_marker => Content::Deleted,
             (Some(json), Some(_)) => {
                 parse_record(json).map_or_else(Content::Damaged, Content::Sound)
             }
@@ -268,7 +275,25 @@ impl Writer<'_> {
     }
 
     pub fn delete(&self, place: Place) -> Result<(), ApiError> {
-        self.write(place, DELETED_MARKER.as_bytes())
+        // No filter selects only the series of a stray point, so the marker overwrites it.
+        let Some(id) = place.proper_id(POINT_TIME_NS) else {
+            return self.write(place, DELETED_MARKER.as_bytes());
+        };
+
+        let marker = Place {
+            time_ns: MARKER_TIME_NS,
+            ..place
+        };
+        self.write(marker, DELETED_MARKER.as_bytes())?;
+
+        Ok(self.store.changes.apply(&SchemaChange::Delete {
+            database: DATABASE.to_string(),
+            policy: Some(DEFAULT_POLICY.to_string()),
+            measurements: MeasurementScope::One(MEASUREMENT.to_string()),
+            series: SeriesPredicate::Equal(ID_TAG.to_string(), id.to_string()),
+            min_time: POINT_TIME_NS,
+            max_time: POINT_TIME_NS,
+        })?)
     }
 
     fn write(&self, place: Place, json: &[u8]) -> Result<(), ApiError> {

@@ -22,8 +22,8 @@ struct Diagnosis {
     differs_in_cluster: bool,
 }
 
-const CHECK_DISKS: &str = "Leave the node running, and look at its disks with `df -h` and `df -i`. Once they take writes \
-    again, the node recovers by itself.";
+const CHECK_DISKS: &str = "Leave the node running, and look at its disks with `df -h` and `df -i`. Free some space \
+    on a full one, or repair a broken one. The node then recovers by itself.";
 const CHECK_S3: &str = "Unless the message says what to do, `hyperbytedb config check` tests the access to the S3 bucket.";
 const NOT_MIRRORED: &str = "files are not being mirrored to S3";
 
@@ -81,18 +81,19 @@ const CLUSTER_STEP: &str =
 const WARNING_STARTS: [&str; 3] = ["warning: ", NOT_MIRRORED, "the wall clock is "];
 
 impl HealthReport {
+    /// `None` if the answer is not a node's, as that of a proxy may be. `has_succeeded` is what its HTTP status says.
     #[must_use]
-    pub fn summary(&self) -> String {
-        let mut text = if self.status == "fail" {
-            self.failure_summary()
-        } else {
-            self.success_summary()
+    pub fn summary(&self, has_succeeded: bool) -> Option<String> {
+        let mut text = match (self.status.as_str(), has_succeeded) {
+            ("pass" | "ready", true) => self.success_summary(),
+            ("fail", false) => self.failure_summary(),
+            _ => return None,
         };
 
         if let Some(state) = &self.member_state {
             let _infallible = writeln!(text, "\nIts state in the cluster is `{state}`.");
         }
-        text
+        Some(text)
     }
 
     fn success_summary(&self) -> String {
@@ -125,7 +126,9 @@ impl HealthReport {
             .find(|diagnosis| without_count.starts_with(diagnosis.marker))
             .unwrap_or(&OTHER_PROBLEM);
 
-        let next_step = if self.message.contains("`hyperbytedb ") {
+        let next_step = if self.message.contains("`hyperbytedb repair") {
+            "Run the `hyperbytedb repair` of this message, which puts the files back from your backup."
+        } else if self.message.contains("`hyperbytedb ") {
             "Follow the advice in this message."
         } else if self.member_state.is_some() && diagnosis.differs_in_cluster {
             CLUSTER_STEP
@@ -164,7 +167,7 @@ mod tests {
             message: message.to_string(),
             member_state: member_state.map(str::to_string),
         };
-        report.summary()
+        report.summary(status != "fail").unwrap()
     }
 
     #[test]
@@ -183,6 +186,18 @@ mod tests {
             warnings,
             ["Warning: a; b", "Warning: the wall clock is 9 ms ahead"]
         );
+    }
+
+    #[test]
+    fn answer_of_a_proxy_gets_no_summary() {
+        for (body, has_succeeded) in [
+            (r#"{"status":"error"}"#, false),
+            (r#"{"status":"DOWN"}"#, true),
+            (r#"{"status":"pass"}"#, false),
+        ] {
+            let report: HealthReport = serde_json::from_str(body).unwrap();
+            assert_eq!(report.summary(has_succeeded), None, "{body}");
+        }
     }
 
     #[test]
