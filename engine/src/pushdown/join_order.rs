@@ -74,6 +74,8 @@ pub(super) struct ScannedRows {
     reads_text: bool,
     /// The names that its time has in the step that consumes it.
     time_names: BTreeSet<String>,
+    /// The names that its tags have there.
+    tag_names: BTreeSet<String>,
 }
 
 impl ScannedRows {
@@ -85,17 +87,25 @@ impl ScannedRows {
             rows: scan.rows.clone(),
             columns: scan.columns.iter().copied().collect(),
             reads_text: scan.columns.iter().any(is_text),
-            time_names: outputs
-                .iter()
-                .filter(|(_, value)| matches!(value, Value::Time(time) if time.is_column()))
-                .map(|(name, _)| (*name).to_string())
-                .collect(),
+            time_names: names_of(
+                outputs,
+                |value| matches!(value, Value::Time(time) if time.is_column()),
+            ),
+            tag_names: names_of(outputs, |value| matches!(value, Value::Tag(_))),
         }
     }
 
     fn count_values(&self, rows: u64) -> u64 {
         rows * self.columns.len() as u64
     }
+}
+
+fn names_of(outputs: &Columns<'_, Value>, is_wanted: impl Fn(&Value) -> bool) -> BTreeSet<String> {
+    outputs
+        .iter()
+        .filter(|(_, value)| is_wanted(value))
+        .map(|(name, _)| (*name).to_string())
+        .collect()
 }
 
 /// The scans beneath a join whose sides may be swapped.
@@ -123,10 +133,8 @@ impl JoinSides {
         let is_known =
             leads_to_scan(left_step, adds_no_rows) && leads_to_scan(right_step, only_filters);
 
-        let has_time_as_key = has_right_key(join, &right.time_names);
-
-        (is_plain && is_known && gains_from_swap(join, has_time_as_key)).then(|| Self {
-            has_time_as_key,
+        (is_plain && is_known && gains_from_swap(join, &right)).then(|| Self {
+            has_time_as_key: has_right_key(join, &right.time_names),
             has_bounded_left_values: list(left_step, "Header")
                 .iter()
                 .all(is_tag_or_of_fixed_size),
@@ -210,15 +218,22 @@ impl ScanPlan {
 
 /// Returns false for the outer joins that can be slower after a swap. The join must then note which rows of its hash table
 /// have passed its conditions, which costs time for each pair of rows with equal keys.
-fn gains_from_swap(join: &Json, has_time_as_key: bool) -> bool {
+///
+/// There are many such pairs if the keys are only tags, or only the time. With any other key, such as a rounded time, the
+/// written order would instead need a hash table with very many keys.
+fn gains_from_swap(join: &Json, right: &ScannedRows) -> bool {
     let compares_sides = !text(join, "Residual filter").is_empty();
     let tests_one_side = text(join, "Clauses").contains(") AND ");
-    let has_several_keys = join_keys(join).is_some_and(|(keys, _)| keys.contains(", "));
+    let are_all_keys = |names: &BTreeSet<String>| {
+        join_keys(join).is_none_or(|(_, keys)| keys.split(", ").all(|key| names.contains(key)))
+    };
 
     match text(join, "Type") {
-        // Such a pair costs six times as much. With the time as the only key, each series would pair with all others.
-        "LEFT" if compares_sides => has_time_as_key && has_several_keys,
-        "LEFT" | "FULL" if tests_one_side => has_time_as_key,
+        // Such a pair costs six times as much.
+        "LEFT" if compares_sides => {
+            !are_all_keys(&right.tag_names) && !are_all_keys(&right.time_names)
+        }
+        "LEFT" | "FULL" if tests_one_side => !are_all_keys(&right.tag_names),
         _ => true,
     }
 }

@@ -161,6 +161,8 @@ const ORDERS: &[(&str, bool)] = &[
     ("SELECT count(b.v) FROM alarm AS a LEFT JOIN cpu AS b ON $K AND b.v > a.v", true),
     ("SELECT count(b.v) FROM alarm AS a RIGHT JOIN cpu AS b ON a.host = b.host AND b.time > a.time", true),
     ("SELECT count(b.v) FROM alarm AS a LEFT JOIN cpu AS b ON a.host = b.host", true),
+    ("SELECT count(b.v) FROM alarm AS a LEFT JOIN cpu AS b ON a.host = b.host AND toStartOfMinute(a.time) = toStartOfMinute(b.time) AND b.v < a.v", true),
+    ("SELECT count(b.v) FROM alarm AS a LEFT JOIN cpu AS b ON a.host = b.host AND toStartOfMinute(a.time) = toStartOfMinute(b.time) AND a.v > 1", true),
     ("SELECT count(b.v) FROM alarm AS a LEFT JOIN cpu AS b ON a.host = b.host AND b.time BETWEEN a.time AND a.time + INTERVAL 5 MINUTE", false),
     ("SELECT count(b.v) FROM alarm AS a LEFT JOIN cpu AS b ON a.time = b.time AND b.v > a.v", false),
     ("SELECT count(b.v) FROM alarm AS a LEFT JOIN cpu AS b ON a.host = b.host AND a.v > 1", false),

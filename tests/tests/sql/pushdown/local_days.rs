@@ -78,7 +78,11 @@ fn local_days_get_rows_if_each_group_has_few_points_in_an_hour() {
     for (name, step) in [("sparse", HOUR), ("dense", 6 * MINUTE)] {
         for time in (0..DAY).step_by(step as usize) {
             for host in 0..100 {
-                lines += &format!("{name},host=h{host},region=r{} v={host} {time}\n", host % 2);
+                lines += &format!(
+                    "{name},host=h{host},region=r{0},city=c{0},site=s{1} v={host} {time}\n",
+                    host % 2,
+                    host % 10
+                );
             }
         }
     }
@@ -93,6 +97,7 @@ fn local_days_get_rows_if_each_group_has_few_points_in_an_hour() {
             ("sparse", "host", false),
             ("sparse", "'all'", false),
             ("sparse", "region", true),
+            ("sparse", "(region, city, site)", true),
             ("sparse WHERE host = 'h1'", "host", true),
             ("dense", "host", true),
             ("dense", "'all'", true),

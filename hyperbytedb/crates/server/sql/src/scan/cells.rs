@@ -1,6 +1,11 @@
 //! Estimates how many partial aggregates a scan would compute and send.
 
+use std::collections::HashSet;
+
 use storage::{ReadView, SeriesSet, TimeSpan};
+
+/// Bounds the time that an estimate spends on looking up tags.
+const SAMPLED_SERIES: usize = 5000;
 
 /// The number of combinations of a series or a group with a time bucket that have a row.
 #[derive(Default)]
@@ -12,7 +17,7 @@ pub(super) struct CellCounts {
 /// Assumes that each file and run has its rows spread evenly over its time and its series. The series that agree in
 /// `tags` form a group.
 pub(super) fn estimate_cells(view: &ReadView, tags: &[&str], bucket_ns: u64) -> CellCounts {
-    let max_groups = count_combinations(view, tags);
+    let max_groups = count_groups(view, tags);
     let selected = view.selection().map_or(u64::MAX, SeriesSet::len);
     let files = view
         .files
@@ -50,13 +55,25 @@ fn length(time: TimeSpan) -> f64 {
     time.last.abs_diff(time.first) as f64 + 1.0
 }
 
-/// The number of ways to combine the values that the tags have anywhere in the table.
-fn count_combinations(view: &ReadView, tags: &[&str]) -> u64 {
+/// The number of groups. Tags often depend on each other, as a city and its region do, so their numbers of values cannot be
+/// multiplied.
+fn count_groups(view: &ReadView, tags: &[&str]) -> u64 {
     view.table.with_series(|index| {
-        tags.iter()
+        let series = view.selection().unwrap_or_else(|| index.live());
+        let sampled: HashSet<Vec<_>> = series
+            .iter()
+            .take(SAMPLED_SERIES)
+            .filter(|id| index.is_live(*id))
+            .map(|id| tags.iter().map(|tag| index.tag(id, tag)).collect())
+            .collect();
+        if series.len() <= SAMPLED_SERIES as u64 {
+            return sampled.len() as u64;
+        }
+
+        let value_counts = tags
+            .iter()
             .filter_map(|tag| index.tag_index().values(tag))
-            .fold(1, |count: u64, values| {
-                count.saturating_mul(values.len().max(1) as u64)
-            })
+            .map(|values| values.len());
+        value_counts.fold(sampled.len(), usize::max) as u64
     })
 }

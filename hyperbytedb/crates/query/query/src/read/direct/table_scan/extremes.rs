@@ -59,12 +59,22 @@ impl<'a> ExtremeSearch<'a> {
         view: ReadView,
         mut visit: impl FnMut(&Rows, &ScanUnits) -> Result<bool, QueryError>,
     ) -> Result<bool, QueryError> {
+        let has_evicted_files = view.has_evicted_files();
         let units = reader.list_units(view)?;
         let columns = &field_column(self.field, &units)?.columns;
 
-        for (highest, view, unit) in self.rank_units(reader, &units, columns)? {
+        // Jumping between evicted files would download their pieces again and again. The best unit still comes first, because
+        // it sets a threshold for the others.
+        let mut ranked = self.score_units(reader, &units, columns)?;
+        if has_evicted_files {
+            move_best_to_front(&mut ranked);
+        } else {
+            ranked.sort_by_key(|(highest, _, _)| Reverse(*highest));
+        }
+
+        for (highest, view, unit) in ranked {
             if highest < self.threshold() {
-                break;
+                continue;
             }
 
             let unit = match (unit, self.threshold()) {
@@ -89,8 +99,8 @@ impl<'a> ExtremeSearch<'a> {
         Ok(true)
     }
 
-    /// The units with the highest scores come first.
-    fn rank_units<'u>(
+    /// The units in the order of their files, each with its highest score.
+    fn score_units<'u>(
         &self,
         reader: &PointReader<'_>,
         units: &'u ScanUnits,
@@ -111,7 +121,6 @@ impl<'a> ExtremeSearch<'a> {
             }
         }
 
-        ranked.sort_by_key(|(highest, _, _)| Reverse(*highest));
         Ok(ranked)
     }
 
@@ -224,6 +233,19 @@ impl<'a> ExtremeSearch<'a> {
             }
         }
         scored
+    }
+}
+
+/// Units without bounds have the highest score, but say nothing about where the best values are.
+fn move_best_to_front(ranked: &mut [RankedUnit<'_>]) {
+    let best = ranked
+        .iter()
+        .enumerate()
+        .filter(|(_, (highest, _, _))| *highest != Some(u64::MAX))
+        .max_by_key(|(_, (highest, _, _))| *highest);
+
+    if let Some((position, _)) = best {
+        ranked[..=position].rotate_right(1);
     }
 }
 
