@@ -24,6 +24,7 @@ const TIME_LABEL_PX = 70
 const TIME_AXIS_PX = 22
 const PADDING_PX: uPlot.Padding = [8, 16, 0, 0]
 const AXIS_LABEL_PX = 16
+const FEW_LINES = 10
 const BINARY_STEPS = Array.from({ length: 100 }, (_, power) => 2 ** (power - 30))
 
 interface Props extends TimeAxis {
@@ -61,6 +62,17 @@ function revealInLegend(plot: uPlot, index: number | null, { show }: uPlot.Serie
   legend.scrollTop = legend.querySelectorAll<HTMLElement>('.u-series')[index]?.offsetTop ?? 0
 }
 
+/**
+ * The pointer moves the cursor of every chart. With many lines, each with its dot and its value in the legend, the page
+ * would lag behind. Such a chart marks only one line, and shows values only while it is under the pointer.
+ */
+function lightenCursor(options: uPlot.Options): void {
+  const dataIdx = (plot: uPlot, _: number, closest: number): number | null =>
+    plot.over.matches(':hover') ? closest : null
+
+  options.cursor = { ...options.cursor, points: { one: true }, dataIdx }
+}
+
 function adjust(options: uPlot.Options, cell: DashboardCell, includesZero: boolean, isNear: () => boolean): void {
   const x = axisOptions(cell, 'x')
   const y = axisOptions(cell, 'y')
@@ -90,6 +102,7 @@ function adjust(options: uPlot.Options, cell: DashboardCell, includesZero: boole
   // Only the cursor is shared. A selection would otherwise set the range once for each chart.
   const filters = { pub: (type: string, plot: uPlot) => type === 'mousemove' && !plot.select.width, sub: isNear }
   options.cursor = { ...options.cursor, y: false, sync: { key: 'dashboard', filters } }
+  if (options.series.length > FEW_LINES + 1) lightenCursor(options)
   options.hooks?.setSeries?.push(revealInLegend)
 }
 
