@@ -81,15 +81,16 @@ test("the scripts of the previous version's form open in the form, which writes 
 })
 
 test("the manual's three alerts open in the form", () => {
-  const blocks = readFileSync('../docs/reference/alerts.md', 'utf8').matchAll(/cat >\w+\.flux <<'END'\n(.*?)END/gs)
+  const pages = ['guide', 'reference'].map((folder) => readFileSync(`../docs/${folder}/alerts.md`, 'utf8'))
+  const blocks = pages.join('').matchAll(/cat >\w+\.flux <<'END'\n(.*?)END/gs)
   const alerts = [...blocks].map(([, script = '']) => script).filter((script) => !script.includes('alert.test('))
   const definitions = alerts.map(readDefinition)
   deepEqual(
     definitions.map((definition) => definition && summaryOf(definition)),
     [
-      'freezer temperature is above -12.0 for 15m · to Slack',
+      'freezer temperature is above -12.0 for 10m · to ntfy',
+      'freezer temperature is silent for 1h · to ntfy',
       'http_response result_code is not 0 for 3m · to Slack',
-      'freezer temperature is silent for 30m · to Slack',
     ],
   )
 })

@@ -1,4 +1,4 @@
-//! Follows the manual's first pages in order, on one node, as a reader would who has installed it in one of two ways.
+//! Follows the guide's first pages in order, on one node, as a reader would who has installed it in one of two ways.
 //!
 //! A reader takes the blocks `sh run`, and those whose tags name the installation: `clone` after `make run`, and `db1`
 //! with the packages. A `toml` block goes into `node.toml`, and the node is restarted. For a block that is tagged

@@ -8,10 +8,11 @@
 //! | `sh run` | commands to run in order in an empty directory, while a new node runs on 127.0.0.1:8086 |
 //! | `sh on db1 db2` | commands to run on these machines ([`crate::MachineGroup`]) |
 //! | `toml on db1 /a/file` | settings for this file on these machines |
-//! | `sh on clone db1`, `toml on clone db1` | steps of the first six pages, after `make run` and with the packages ([`crate::first_pages`]) |
+//! | `sh on clone db1`, `toml on clone db1` | steps of the guide's first pages, after `make run` and with the packages ([`crate::first_pages`]) |
 //! | `sh run terminal` | the last word runs the commands on a terminal, where they print tables |
 //! | `sh step verify`, `toml step new-prefix` | a step of a repair, which a script in `tests/manual/repairs/` takes by this name |
 //! | `text example` | lines that such a script must print, whatever their numbers |
+//! | `sh merge`, or any other word | a block that the test of its page selects by this word |
 //! | `text output` | lines that the preceding commands must print, in this order; `…` matches anything |
 
 use std::fs;

@@ -164,16 +164,27 @@ fn copy_packages(package_files: &[PathBuf], root: &Path) {
     run_in_chroot(root, repack_script);
 }
 
-/// `docs/reference/install.md` and `docs/reference/upgrade.md`: installs, upgrades, downgrades and removes the packages.
+/// A page's blocks for the machine db1, each with the output that directly follows it.
+fn steps_on_db1(page: &str) -> Vec<CodeBlock> {
+    let mut blocks = page_blocks(page);
+    let mut follows_step = false;
+    blocks.retain(|block| {
+        let is_output = follows_step && block.is_tagged("text output");
+        follows_step = block.has_tag("db1");
+        follows_step || is_output
+    });
+    blocks
+}
+
+/// Installs, upgrades and downgrades the packages as the guide says, and removes them as the reference says.
 fn check_package_lifecycle(root: &Path) {
-    let pages = ["docs/reference/install.md", "docs/reference/upgrade.md"].map(page_blocks);
-    let blocks: Vec<&CodeBlock> = pages
-        .iter()
-        .flatten()
-        .skip_while(|block| !block.is_tagged("sh on db1"))
-        .filter(|block| block.is_tagged("sh on") || block.is_tagged("text output"))
-        .collect();
-    let [install_block, expected_output, remove, upgrade, downgrade] = blocks[..] else {
+    let pages = [
+        "docs/guide/install.md",
+        "docs/guide/upgrade.md",
+        "docs/reference/install.md",
+    ];
+    let blocks = pages.map(steps_on_db1).concat();
+    let [install_block, expected_output, upgrade, downgrade, remove] = &blocks[..] else {
         panic!("{blocks:#?}");
     };
     let machine = MachineGroup::boot(root, 1);
@@ -238,8 +249,8 @@ fn install_from_tarball(dist_dir: &Path, root: &Path) {
     std::fs::remove_dir_all(unpacked).unwrap();
 }
 
-/// The manual's first pages in order, with the nightly job of `docs/reference/backup.md`. [`check_package_lifecycle`] follows
-/// `docs/reference/install.md`.
+/// The guide's first pages in order, their other cases in the reference, and the nightly jobs of both.
+/// [`check_package_lifecycle`] follows `docs/guide/install.md`.
 fn check_first_pages(root: &Path) {
     let machine = MachineGroup::boot(root, 1);
     let config = machine.run(1, "cat /etc/hyperbytedb/node.toml");
@@ -253,19 +264,27 @@ fn check_first_pages(root: &Path) {
         stop: "systemctl stop hyperbytedb",
     };
     let pages = [
-        "reference/concepts",
-        "reference/clients",
+        "guide/first-steps",
+        "guide/secure",
+        "guide/connect-a-client",
+        "guide/keep-and-roll-up",
+        "guide/backup",
+        "guide/watch",
         "reference/security",
         "reference/backup",
-        "reference/operating",
         "reference/moving",
     ];
     packages.follow(&pages, |steps| machine.run(1, steps));
 
-    let blocks = page_blocks("docs/reference/backup.md");
-    let job = blocks.iter().find(|block| block.is_tagged("cron")).unwrap();
-    // Five fields give the schedule.
-    let user_and_command = job.text.splitn(6, ' ').nth(5).unwrap();
+    // cron sets only a few variables.
+    let own_job = cron_job("docs/guide/backup.md");
+    let output = machine.run(
+        1,
+        &format!("env -i HOME=\"$HOME\" PATH=/usr/bin:/bin sh -c '{own_job}'"),
+    );
+    assert!(output.contains("copied"), "{output}");
+
+    let user_and_command = cron_job("docs/reference/backup.md");
     let output = machine.run(
         1,
         &format!(
@@ -274,6 +293,14 @@ fn check_first_pages(root: &Path) {
         ),
     );
     assert!(output.contains("all checksums match"), "{output}");
+}
+
+/// What follows the schedule in a page's line for cron.
+fn cron_job(page: &str) -> String {
+    let blocks = page_blocks(page);
+    let job = blocks.iter().find(|block| block.is_tagged("cron")).unwrap();
+    // Five fields give the schedule.
+    job.text.splitn(6, ' ').nth(5).unwrap().to_string()
 }
 
 /// `docs/cluster/clustering.md`, including the load balancer in front of the nodes, `docs/cluster/membership.md`,

@@ -242,17 +242,29 @@ fn citations(text: &str) -> impl Iterator<Item = (&str, &str)> {
         .filter(|(page, _)| Path::new(page).extension() == Some("md".as_ref()))
 }
 
-/// `messages.rs` checks the citations of the database and the replicator.
+/// `messages.rs` checks the sections that the programs cite by their headings.
 #[test]
-fn pages_and_sections_cited_by_deployments_and_scripts_exist() {
+fn pages_and_sections_cited_by_programs_deployments_and_scripts_exist() {
     let repository = process_tests::tests_path("..");
-    let mut files = vec![
-        repository.join(".env.example"),
-        repository.join("docker-compose.yml"),
-        repository.join("Makefile"),
+    let top_level = [
+        ".env.example",
+        "Dockerfile",
+        "Makefile",
+        "docker-compose.yml",
     ];
-    for directory in ["console/src", "deploy", "engine/src", "scripts"] {
+    let mut files = top_level.map(|name| repository.join(name)).to_vec();
+    for directory in ["console/src", "deploy", "scripts"] {
         collect_files(&repository.join(directory), &[""], &mut files);
+    }
+    for directory in [
+        "crates",
+        "engine/src",
+        "hyperbytedb",
+        "observability",
+        "proto",
+        "replicator",
+    ] {
+        collect_files(&repository.join(directory), &[".rs", ".flux"], &mut files);
     }
     // Python's cache may be from an earlier commit.
     files.retain(|file| file.extension() != Some("pyc".as_ref()));
@@ -288,6 +300,7 @@ fn help_and_installation_page_name_the_directory_of_the_packaged_manual() {
 
     for text in [
         help,
+        read("docs/guide/install.md"),
         read("docs/reference/install.md"),
         read("scripts/package"),
         read("Dockerfile"),

@@ -11,12 +11,18 @@ mod figures;
 mod messages;
 mod migration;
 mod monitoring;
+mod moved;
 mod proxies;
 mod readme;
 mod repairs;
 
-use process_tests::manual::{IsolatedShell, duckdb, page_blocks};
+use process_tests::manual::{CodeBlock, IsolatedShell, duckdb, page_blocks};
 use process_tests::node::find_files;
+
+/// The least number of blocks that are marked `sh run`. Lower it only when you remove such a block on purpose.
+const RUN_BLOCKS: usize = 148;
+/// The same for the blocks that are marked for any test, without the outputs.
+const TESTED_BLOCKS: usize = 332;
 
 /// The names of all pages in `docs/` and its folders.
 fn pages() -> Vec<String> {
@@ -26,12 +32,28 @@ fn pages() -> Vec<String> {
     names.map(|name| name.display().to_string()).collect()
 }
 
+/// A page that is overlooked, or a block that loses its tag, would otherwise fail no test.
+#[test]
+fn manual_has_lost_none_of_its_tested_blocks() {
+    let blocks: Vec<CodeBlock> = pages().iter().flat_map(|name| page_blocks(name)).collect();
+    let is_run = |block: &&CodeBlock| block.is_tagged("sh run");
+    let is_tested = |block: &&CodeBlock| block.tags.len() > 1 && !block.is_tagged("text");
+
+    let run_count = blocks.iter().filter(is_run).count();
+    let tested_count = blocks.iter().filter(is_tested).count();
+
+    assert!(run_count >= RUN_BLOCKS, "only {run_count} blocks are run");
+    assert!(
+        tested_count >= TESTED_BLOCKS,
+        "only {tested_count} blocks are tested"
+    );
+}
+
 /// Runs the blocks marked `sh run` in order, with a new node for each page.
 #[test]
 fn runnable_blocks_of_all_pages_work_in_namespace() {
     let tool_dir = tempfile::tempdir().unwrap();
     let duckdb = duckdb(tool_dir.path());
-    let mut page_count = 0;
     for name in pages() {
         let blocks = page_blocks(&name);
         if !blocks.iter().any(|block| block.is_tagged("sh run")) {
@@ -41,10 +63,5 @@ fn runnable_blocks_of_all_pages_work_in_namespace() {
         eprintln!("{name}");
         shell.add_program("duckdb", &duckdb);
         shell.run_blocks(&blocks, IsolatedShell::run_with_node);
-        page_count += 1;
     }
-    assert!(
-        page_count > 3,
-        "only {page_count} pages have marked commands"
-    );
 }

@@ -1,7 +1,10 @@
-//! `docs/reference/from-influxdb.md`: the migrations from a stopped and from a running InfluxDB to a node, exactly as written.
+//! The migrations to a node, exactly as written: the guide's from a stopped InfluxDB, and the reference's from a running one.
 
 use process_tests::manual::{IsolatedShell, page_blocks};
 use process_tests::tools;
+
+const GUIDE: &str = "docs/guide/from-influxdb-1.md";
+const REFERENCE: &str = "docs/reference/from-influxdb.md";
 
 /// Starts an InfluxDB with points and a continuous query.
 const SETUP_SCRIPT: &str = "
@@ -32,9 +35,9 @@ const CHECK_SCRIPT: &str = "
     hyperbytedb query --db telegraf 'SELECT count(v) FROM m' | tail -1
     hyperbytedb query 'SHOW USERS; SHOW CONTINUOUS QUERIES'";
 
-/// The page's blocks with these tags, adapted to the test's addresses and directories.
-fn steps(tags: &str) -> Vec<String> {
-    let blocks = page_blocks("docs/reference/from-influxdb.md");
+/// A page's blocks with these tags, adapted to the test's user, addresses and directories.
+fn steps(page: &str, tags: &str) -> Vec<String> {
+    let blocks = page_blocks(page);
     let steps = blocks.iter().filter(|block| block.is_tagged(tags));
     steps
         .map(|block| {
@@ -42,6 +45,8 @@ fn steps(tags: &str) -> Vec<String> {
                 .text
                 .replace("http://old:8086", "http://127.0.0.1:18086");
             let text = text.replace("http://new:8086", "http://127.0.0.1:8086");
+            let text = text.replace("127.0.0.1:8096", "127.0.0.1:8086");
+            let text = text.replace("sudo ", "");
             let text = text.replace("/var/lib/influxdb", "old");
             let text = text.replace("systemctl stop influxdb", "kill $OLD; wait $OLD || true");
             text.replace("/backup", "backup")
@@ -53,22 +58,23 @@ fn steps(tags: &str) -> Vec<String> {
 fn migration_guide_works_in_namespace() {
     tools::find_program("influxd", "influxdb");
     let late_write = "old '/write?db=telegraf' --data-binary 'm v=1 1000'";
-    run_and_check(&[late_write, &steps("sh stopped-migration").concat()]);
+    let finish = steps(GUIDE, "sh stopped-migration").concat();
+    run_and_check(GUIDE, &[late_write, &finish]);
 
-    let steps = steps("sh migration");
+    let steps = steps(REFERENCE, "sh migration");
     assert!(steps.len() >= 3, "{steps:#?}");
     // A point written after the first step must reach the node, either as a shadow copy (a write that InfluxDB
     // forwards) or through the last migration step.
     let (first, rest) = steps.split_at(1);
-    let output = run_and_check(&[&first.concat(), late_write, &rest.concat()]);
+    let output = run_and_check(REFERENCE, &[&first.concat(), late_write, &rest.concat()]);
     for next in ["run --from=/backup", "finish --from=/var/lib/influxdb"] {
         let command = format!("    hyperbytedb migrate {next} --to=http://127.0.0.1:8086/\n");
         assert!(output.contains(&command), "{output}");
     }
 }
 
-fn run_and_check(commands: &[&str]) -> String {
-    let verification = steps("sh verification").concat();
+fn run_and_check(page: &str, commands: &[&str]) -> String {
+    let verification = steps(page, "sh verification").concat();
     assert!(verification.contains("migrate verify"), "{verification}");
     let commands = commands.join("\n");
     let script = [SETUP_SCRIPT, &commands, &verification, CHECK_SCRIPT].join("\n");

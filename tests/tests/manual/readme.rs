@@ -1,4 +1,4 @@
-//! Follows the README's quick start, and the manual's first pages, after `make run` in a fresh clone.
+//! Follows the README's quick start, and the guide's first pages, after `make run` in a fresh clone.
 //! `deployment/packaging.rs` follows the same pages with the packages.
 
 use std::process::Command;
@@ -62,22 +62,26 @@ fn quick_start_works_in_fresh_clone_in_namespace() {
 }
 
 #[test]
-fn first_six_pages_work_in_order_after_make_run_in_namespace() {
+fn first_pages_of_the_guide_and_their_other_cases_work_in_order_after_make_run_in_namespace() {
     follow_in_clone(&[
-        "reference/concepts",
-        "reference/install",
-        "reference/clients",
+        "guide/install",
+        "guide/first-steps",
+        "guide/secure",
+        "guide/connect-a-client",
+        "guide/keep-and-roll-up",
+        "guide/backup",
+        "guide/watch",
         "reference/security",
         "reference/backup",
-        "reference/operating",
     ]);
 }
 
 #[test]
-fn backups_and_operation_work_for_a_reader_who_skips_security_in_namespace() {
+fn backups_and_watching_work_for_a_reader_who_skips_security_in_namespace() {
     follow_in_clone(&[
-        "reference/concepts",
+        "guide/first-steps",
+        "guide/backup",
+        "guide/watch",
         "reference/backup",
-        "reference/operating",
     ]);
 }

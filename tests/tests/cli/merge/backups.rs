@@ -258,11 +258,11 @@ fn corrupt_and_missing_files_of_a_backup_are_named_and_the_rest_is_merged_from_a
     }
 }
 
-/// Runs the blocks of `docs/reference/backup.md` that have a tag, and compares their output. Returns their exit statuses.
-fn follow_manual(home: &Home, tag: &str) -> Vec<i32> {
+/// Runs the blocks of a folder's `backup.md` that have a tag, and compares their output. Returns their exit statuses.
+fn follow_manual(home: &Home, folder: &str, tag: &str) -> Vec<i32> {
     let mut statuses = Vec::new();
     let mut printed = String::new();
-    for block in page_blocks("docs/reference/backup.md")
+    for block in page_blocks(&format!("docs/{folder}/backup.md"))
         .iter()
         .filter(|block| block.has_tag(tag))
     {
@@ -302,11 +302,25 @@ fn steps_of_the_manual_take_the_values_in_which_the_source_differs() {
     home.merge("--from backups --db home")
         .assert(0, &["1 different value", "\"Values that differ\""]);
 
-    assert_eq!(follow_manual(&home, "differing"), [0, 0]);
+    assert_eq!(follow_manual(&home, "reference", "differing"), [0, 0]);
 
     assert_eq!(home.export("--db home"), [point(3.5)].into());
     home.merge("--from backups --db home")
         .assert_lacks("different value");
+}
+
+#[test]
+fn preview_of_the_guide_lists_a_dropped_measurement_and_adds_nothing() {
+    let home = Home::new();
+    let client = home.node.client();
+    client.run("CREATE DATABASE home");
+    client.write("home", "practice value=42 1767532811000000000");
+    home.back_up();
+    let _dropped = client.query("home", "DROP MEASUREMENT practice");
+
+    assert_eq!(follow_manual(&home, "guide", "merge"), [3]);
+
+    assert!(home.export("--db home").is_empty());
 }
 
 #[test]
@@ -325,7 +339,7 @@ fn steps_of_the_manual_get_one_of_two_deleted_series_back() {
     home.back_up();
     let _deleted = client.query("home", "DELETE FROM weather");
 
-    assert_eq!(follow_manual(&home, "merge"), [3, 0, 0]);
+    assert_eq!(follow_manual(&home, "reference", "merge"), [0]);
 
     let lines = home.export("--db home");
     assert!(
@@ -354,7 +368,7 @@ fn duration_of_the_node_decides_what_has_expired_and_the_manual_reads_those_valu
     home.merge("--from backups --db home --apply")
         .assert(0, &["added 1 ", "2 expired values"]);
 
-    assert_eq!(follow_manual(&home, "expired"), [0]);
+    assert_eq!(follow_manual(&home, "reference", "expired"), [0]);
     assert_eq!(home.export("--db home").len(), 1);
     assert_eq!(home.export("--db home_old").len(), 2);
 }
