@@ -40,7 +40,7 @@ export function askToRun(statement: string, target: Target): Promise<boolean> {
     ? ` Unless they name another database, they apply to the database “${target.database}”.`
     : ''
   const deletes = /\bdelete\b|\bdrop\s+(series|measurement)\b/i.test(statement)
-  const reach = deletes ? ' Points are deleted in all retention policies, not only the selected one.' : ''
+  const reach = deletes ? ' Points may be deleted in all retention policies, not only the selected one.' : ''
   return ask({ action: 'Run', statement, run: async () => {}, lead: `These statements make changes.${scope}${reach}` })
 }
 

@@ -83,12 +83,14 @@ fn follow(script: &str) -> String {
 /// Checks that the output has each `text example` of the given pages.
 fn assert_has_examples(output: &str, pages: &[&str]) {
     let output = without_numbers(output);
-    let examples = pages
-        .iter()
-        .flat_map(|page| blocks_of(tests_path(&format!("../docs/{page}.md"))))
-        .filter(|block| block.is_tagged("text example"));
-    for example in examples {
-        assert_output_matches(&output, &without_numbers(&example.text));
+    for page in pages {
+        let mut examples = blocks_of(tests_path(&format!("../docs/{page}.md")));
+        examples.retain(|block| block.is_tagged("text example"));
+        assert!(!examples.is_empty(), "{page} has no example");
+
+        for example in examples {
+            assert_output_matches(&output, &without_numbers(&example.text));
+        }
     }
 }
 

@@ -173,7 +173,7 @@ export const typed_text_survives_other_pages_and_clicks_in_the_tree = (browser, 
     await dialog(page).getByText(draft).click()
     await page.getByText('Click Run to review and confirm it').waitFor()
     await button(page, 'Run').click()
-    await dialog(page).getByText(`the database “${DB}”. Points are deleted in all retention policies`).waitFor()
+    await dialog(page).getByText(`the database “${DB}”. Points may be deleted in all retention policies`).waitFor()
     // A confirmed change goes on, and its outcome is shown, even if the user moves on to something else.
     const { promise: request, resolve } = deferred()
     await page.route(/read_only=false/, resolve)

@@ -46,6 +46,7 @@ rm -r "$STATE"
 mv snapshot "$STATE"
 systemctl start hyperbytedb
 eventually fails 'has seen a later state' hyperbytedb health
+fails 'has seen a later state' on_terminal 'hyperbytedb health'
 step delete-owner
 eventually says 'ready for queries and writes' hyperbytedb health
 wait_for_mirror 1
@@ -60,8 +61,10 @@ systemctl start hyperbytedb
 
 says alice step list-credentials
 step revoke-credentials "--id ID=--id $token"
-fails alice contains "$(step list-credentials)" alice
-fails "$token" contains "$(step list-credentials)" "$token"
+credentials=$(step list-credentials)
+contains "$credentials" admin
+fails alice contains "$credentials" alice
+fails "$token" contains "$credentials" "$token"
 
 fails 'belongs to another node' export_both
 step export-to-new-location

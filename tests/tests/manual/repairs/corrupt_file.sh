@@ -6,14 +6,15 @@ systemctl stop hyperbytedb
 corrupt "$STATE"/files/home/autogen/weather/2026-01-30/*.parquet 20
 systemctl start hyperbytedb
 fails corrupt stored_points
+# A small file has no intact part, so this exports another day, and shows only that the command is valid.
 step export-intact-part
 diff <(points_of_days 31 | tail -n 12) <(grep '^weather' intact.lp)
 
 says corrupt step read-log
-# The example shows what `health` prints on a terminal.
-SHELL=/bin/bash TERM=dumb fails 'is corrupt' script --quiet --return --command "$(step_text health)" /dev/null </dev/null
+fails 'is corrupt' on_terminal "$(step_text health)"
 fails '1 corrupt or missing' step verify
 step repair
+on_terminal "$(step_text health)"
 step check-repair
 has_days 30 31
 says ',24' step count-days

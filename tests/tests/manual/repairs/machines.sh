@@ -171,6 +171,11 @@ contains() {
     fi
 }
 
+# The examples show what `health` prints on a terminal.
+on_terminal() {
+    SHELL=/bin/bash TERM=dumb script --quiet --return --command "$1" /dev/null </dev/null
+}
+
 # Runs a command, which must succeed and print the given text.
 says() {
     local file=$TOP/output-$BASHPID
