@@ -4,7 +4,7 @@ const KEPT_END_LENGTH = 12
 const SHORT_LENGTH = 24
 
 /** How many characters at the beginning are the same in all names, up to the end of a word. */
-function sharedLength(labels: string[]): number {
+export function sharedLength(labels: string[]): number {
   const [first = [], ...others] = labels.map((label) => [...label])
   if (others.length === 0) return 0
 
@@ -17,10 +17,10 @@ function sharedLength(labels: string[]): number {
  * A line's name in three parts. If there is too little room, the style first shortens the beginning that all lines
  * share, and then the middle.
  */
-export function legendName(label: string, allLabels: string[]): HTMLElement {
+export function legendName(label: string, sharedCharacters: number): HTMLElement {
   const characters = [...label]
   const isShort = characters.length <= SHORT_LENGTH
-  const middle = isShort ? 0 : sharedLength(allLabels)
+  const middle = isShort ? 0 : sharedCharacters
   const end = isShort ? characters.length : Math.max(middle, characters.length - KEPT_END_LENGTH)
   const part = (className: string, from: number, to?: number): HTMLElement =>
     Object.assign(document.createElement('span'), { className, textContent: characters.slice(from, to).join('') })

@@ -5,7 +5,7 @@ import { wallClock, type Zone, zoneName } from '../time/zone'
 import { barPaths } from './bar-paths'
 import { legendValue, timeLabels, valueLabels } from './labels'
 import { isDrawable, type Segment, segments, stacked } from './layout'
-import { legendName } from './legend'
+import { legendName, sharedLength } from './legend'
 
 export interface TimeAxis {
   /** The range that the axis must cover, even where it has no points. */
@@ -56,6 +56,7 @@ function lineSeries(
   settings: PlotSettings,
   { label, values }: PlotSettings['lines'][number],
   index: number,
+  sharedCharacters: number,
 ): uPlot.Series {
   const { times, isDark, hiddenLines, isStepped, hasBars, isShaded, isStacked, valueText = legendValue } = settings
   const parts = segments(times, values)
@@ -70,10 +71,7 @@ function lineSeries(
   // The shades of a stack cover each other, and would mix if they were translucent.
   const shade = isStacked ? `oklch(${isDark ? 0.33 : 0.91} 0.05 ${hue})` : colour(SHADE_OPACITY)
   const common: uPlot.Series = {
-    label: legendName(
-      label,
-      settings.lines.map((line) => line.label),
-    ),
+    label: legendName(label, sharedCharacters),
     stroke,
     show: !hiddenLines.has(label),
     // The legend shows a line's own value, also where a stack draws it higher.
@@ -174,6 +172,7 @@ export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
     }
     if (settings.isStacked) plot.setData(plotData(settings))
   }
+  const sharedCharacters = sharedLength(lines.map(({ label }) => label))
   const options: uPlot.Options = {
     width: element.clientWidth,
     height: settings.height,
@@ -188,7 +187,7 @@ export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
     axes: axes(settings),
     series: [
       { label: zoneName(zone), value: (_, time): string => (typeof time === 'number' ? wallClock(time, zone) : '') },
-      ...lines.map((line, index) => lineSeries(settings, line, index)),
+      ...lines.map((line, index) => lineSeries(settings, line, index, sharedCharacters)),
     ],
     hooks: {
       setSelect: [selectRange],

@@ -1,4 +1,5 @@
 /** The node's routes for dashboards. */
+import { saveFile } from '../server/download'
 import { json, request } from '../server/request'
 import { asRecords, type Dashboard, type Variable } from './document'
 
@@ -66,8 +67,5 @@ export const importDashboards = (file: Blob): Promise<ImportReport> =>
 /** Saves the dashboard as a template, which `Import…` and `influx apply` read back. */
 export async function downloadTemplate({ id, name }: Pick<Dashboard, 'id' | 'name'>): Promise<void> {
   const response = await request(`${pathOf(id)}/template`)
-  const url = URL.createObjectURL(await response.blob())
-
-  Object.assign(document.createElement('a'), { href: url, download: `${name}.json` }).click()
-  URL.revokeObjectURL(url)
+  saveFile(await response.blob(), `${name}.json`)
 }

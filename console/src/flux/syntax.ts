@@ -13,9 +13,12 @@ const PATTERNS: [Kind, RegExp][] = [
   ['word', /[\p{L}_][\p{L}\d_]*/uy],
 ]
 
-/** The tokens of a script. One that assigns `v` itself, as those exported from InfluxDB do, keeps its own range. */
+/** Whether a script assigns `v` itself, as those exported from InfluxDB do. */
+export const assignsV = (script: string): boolean => /^[ \t]*(?:option[ \t]+)?v[ \t]*=(?![=~])/m.test(script)
+
+/** The tokens of a script. One that assigns `v` itself keeps its own range. */
 export const fluxPatterns = (script: string): [Kind, RegExp][] =>
-  /^[ \t]*(?:option[ \t]+)?v[ \t]*=(?![=~])/m.test(script) ? PATTERNS : [RANGE_VARIABLE, ...PATTERNS]
+  assignsV(script) ? PATTERNS : [RANGE_VARIABLE, ...PATTERNS]
 
 /** Text as a string literal. */
 export const fluxString = (text: string): string =>

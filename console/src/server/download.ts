@@ -34,11 +34,12 @@ export async function download(text: string, target: Target, format: keyof typeo
   const failure = format === 'json' && target.language !== 'sql' ? await lateError(file) : undefined
   if (failure !== undefined) throw new Error(`The result is incomplete. ${failure}`)
 
+  saveFile(file, `${target.database || 'query'}.${format}`)
+}
+
+export function saveFile(file: Blob, name: string): void {
   const url = URL.createObjectURL(file)
-  const anchor = Object.assign(document.createElement('a'), {
-    href: url,
-    download: `${target.database || 'query'}.${format}`,
-  })
-  anchor.click()
+
+  Object.assign(document.createElement('a'), { href: url, download: name }).click()
   URL.revokeObjectURL(url)
 }

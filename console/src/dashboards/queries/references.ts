@@ -1,6 +1,6 @@
 /** Finds the dashboard's variables in a Flux script. */
 import { beginsArgument, enclosingBrackets, follows, significantTokens } from '../../flux/script'
-import { fluxString } from '../../flux/syntax'
+import { assignsV, fluxString } from '../../flux/syntax'
 import { type Token, unquote } from '../../influxql/tokens'
 
 export interface Reference {
@@ -12,9 +12,6 @@ export interface Reference {
 
 /** These stand for the time range, even if a template has a variable of the same name. */
 const RANGE_NAMES = ['timeRangeStart', 'timeRangeStop', 'windowPeriod']
-
-/** Whether a script assigns `v` itself, and so takes nothing from the dashboard. */
-export const assignsV = (script: string): boolean => /^[ \t]*(?:option[ \t]+)?v[ \t]*=(?![=~])/m.test(script)
 
 /** Whether one of a script's functions has a parameter `v`, whose members are not the dashboard's variables. */
 export function hasParameterV(script: string): boolean {

@@ -1,10 +1,11 @@
 /** Runs one query of a dashboard. Nothing here is confirmed, so the node refuses every change. */
 import { allTimeRange } from '../../explorer/all-time'
+import { assignsV } from '../../flux/syntax'
 import { type Range, rangeBounds, usesVariable, withRange } from '../../influxql/range'
 import { Run } from '../../result/run'
 import { isFlux } from '../document'
 import { externOf } from './extern'
-import { assignsV, withLiterals } from './references'
+import { withLiterals } from './references'
 import type { Answer, QueryRequest } from './request'
 
 const ANY_RANGE: Range = { last: '1h' }

@@ -1,4 +1,5 @@
 /** Finds the one value that a single value or a gauge shows. */
+import { nanosecondsOf } from '../../correction/readings'
 import { columnsOf, isNumber, isTime, timePlaceOf } from '../../result/lines'
 import type { SeriesRows, Table } from '../../result/table'
 import type { Cell } from '../../server/query'
@@ -12,12 +13,6 @@ function valuePlaces(series: SeriesRows, { language }: Table): number[] {
   const others = columnsOf(series, (cell) => cell !== undefined && !isTime(cell))
   const isKey = (name: string): boolean => name in series.tags || (language === 'flux' && name.startsWith('_'))
   return (numbers.length > 0 ? numbers : others.filter(([name]) => !isKey(name))).map(([, place]) => place)
-}
-
-/** A number that sorts like the times, down to their nanoseconds. */
-function nanoseconds(time: string): bigint {
-  const fraction = /\.(\d+)/.exec(time)?.[1] ?? ''
-  return BigInt(Date.parse(time)) * 1_000_000n + BigInt(fraction.padEnd(9, '0').slice(3, 9))
 }
 
 /**
@@ -40,7 +35,7 @@ export function newestValue(tables: Table[]): Cell | undefined {
 
         last = value
         const timeText = row[timePlace ?? stopPlace]
-        const time = isTime(timeText) ? nanoseconds(timeText as string) : undefined
+        const time = isTime(timeText) ? nanosecondsOf(timeText as string) : undefined
         if (time === undefined) continue
 
         const winsTie = timePlace === undefined && time === newest?.time
