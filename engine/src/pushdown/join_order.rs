@@ -87,11 +87,11 @@ impl ScannedRows {
             rows: scan.rows.clone(),
             columns: scan.columns.iter().copied().collect(),
             reads_text: scan.columns.iter().any(is_text),
-            time_names: names_of(
+            time_names: matching_column_names(
                 outputs,
                 |value| matches!(value, Value::Time(time) if time.is_column()),
             ),
-            tag_names: names_of(outputs, |value| matches!(value, Value::Tag(_))),
+            tag_names: matching_column_names(outputs, |value| matches!(value, Value::Tag(_))),
         }
     }
 
@@ -100,7 +100,10 @@ impl ScannedRows {
     }
 }
 
-fn names_of(outputs: &Columns<'_, Value>, is_wanted: impl Fn(&Value) -> bool) -> BTreeSet<String> {
+fn matching_column_names(
+    outputs: &Columns<'_, Value>,
+    is_wanted: impl Fn(&Value) -> bool,
+) -> BTreeSet<String> {
     outputs
         .iter()
         .filter(|(_, value)| is_wanted(value))

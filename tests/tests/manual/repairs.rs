@@ -18,7 +18,7 @@ fn script_path(name: &str) -> PathBuf {
 }
 
 /// The blocks of a page, including those in lists.
-fn blocks_of(page: PathBuf) -> Vec<CodeBlock> {
+fn read_blocks(page: PathBuf) -> Vec<CodeBlock> {
     let text = fs::read_to_string(page).unwrap();
     let lines: Vec<&str> = text
         .lines()
@@ -31,7 +31,7 @@ fn all_blocks() -> Vec<CodeBlock> {
     ["../docs/repair", "../docs/cluster"]
         .into_iter()
         .flat_map(|folder| find_files(&tests_path(folder), ".md"))
-        .flat_map(blocks_of)
+        .flat_map(read_blocks)
         .collect()
 }
 
@@ -84,7 +84,7 @@ fn follow(script: &str) -> String {
 fn assert_has_examples(output: &str, pages: &[&str]) {
     let output = without_numbers(output);
     for page in pages {
-        let mut examples = blocks_of(tests_path(&format!("../docs/{page}.md")));
+        let mut examples = read_blocks(tests_path(&format!("../docs/{page}.md")));
         examples.retain(|block| block.is_tagged("text example"));
         assert!(!examples.is_empty(), "{page} has no example");
 

@@ -90,10 +90,10 @@ impl Resource {
     /// Returns true if it is of the named kind. As in InfluxDB, `Check` and `NotificationEndpoint` stand for all their kinds.
     #[must_use]
     pub fn has_kind(&self, name: &str) -> bool {
-        let own = fold_kind(&self.kind_name);
+        let folded_kind = fold_kind(&self.kind_name);
         match fold_kind(name).as_str() {
-            family @ ("check" | "notificationendpoint") => own.starts_with(family),
-            kind => own == kind,
+            family @ ("check" | "notificationendpoint") => folded_kind.starts_with(family),
+            kind => folded_kind == kind,
         }
     }
 }
@@ -142,7 +142,7 @@ impl Template {
         Ok(template)
     }
 
-    pub fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Resource> {
+    pub fn resources_with_kind(&self, kind: Kind) -> impl Iterator<Item = &Resource> {
         self.resources
             .iter()
             .filter(move |resource| resource.kind() == kind)
@@ -228,16 +228,16 @@ pub fn gather_dashboards(
     let candidates = [template]
         .into_iter()
         .chain(all_templates)
-        .flat_map(|template| template.of_kind(Kind::Variable));
+        .flat_map(|template| template.resources_with_kind(Kind::Variable));
     let definitions = by_name(candidates.map(|variable| &variable.spec));
     let by_key: Definitions<'_> = template
-        .of_kind(Kind::Variable)
+        .resources_with_kind(Kind::Variable)
         .map(|variable| (variable.key.as_str(), &variable.spec))
         .collect();
 
     let mut dashboards = Vec::new();
     let mut copied_bytes = 0;
-    for resource in template.of_kind(Kind::Dashboard) {
+    for resource in template.resources_with_kind(Kind::Dashboard) {
         let mut dashboard = read_dashboard(resource)?;
         dashboard.variables = associated_variables(resource, &by_key);
         add_used_variables(&mut dashboard, |name| definitions.get(name).copied());

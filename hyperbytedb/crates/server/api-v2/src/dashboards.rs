@@ -191,6 +191,6 @@ pub(crate) fn delete(node: &Management, id: ResourceId) -> Result<ApiResponse> {
         .filter(|entry| !matches!(entry.content, Content::Deleted))
         .ok_or_else(not_found)?;
 
-    writer.delete(entry.place)?;
+    writer.delete(entry.key)?;
     Ok(ApiResponse::no_content())
 }

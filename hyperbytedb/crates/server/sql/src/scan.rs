@@ -120,8 +120,8 @@ impl<'a> ScanSource<'a> {
 
             if bucket_ns > 0 {
                 let cells = estimate_cells(&part, &tags, bucket_ns.cast_unsigned());
-                estimate.series_buckets += cells.of_series;
-                estimate.cells += cells.of_groups;
+                estimate.series_buckets += cells.series_buckets;
+                estimate.cells += cells.group_buckets;
             }
         }
         Ok(estimate)

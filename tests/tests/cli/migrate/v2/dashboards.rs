@@ -105,15 +105,15 @@ fn later_run_updates_a_dashboard_unless_it_was_edited_or_deleted_on_the_node() {
     assert!(names(&target, "operator").is_empty());
     run("run", "old", &[]).assert(0, "");
 
-    let mut own = get(&target, &dashboard_path(edited), "operator");
-    own["name"] = json!("own");
+    let mut renamed = get(&target, &dashboard_path(edited), "operator");
+    renamed["name"] = json!("own");
     assert_eq!(
         api(
             &target,
             "PUT",
             &dashboard_path(edited),
             "operator",
-            &own.to_string()
+            &renamed.to_string()
         )
         .0,
         200

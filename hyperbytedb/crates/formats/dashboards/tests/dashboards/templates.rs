@@ -66,11 +66,11 @@ fn dashboard_gets_the_variables_that_it_uses_and_prefers_those_of_its_own_file()
         query_variable("site", "v.pump"),
         query_variable("unused", "")
     ]);
-    let own = json!([
+    let dashboard_file = json!([
         dashboard_with_query("v.pump + v.nowhere"),
         query_variable("pump", "v.site")
     ]);
-    let templates = [other, own].map(|file| parse(&file.to_string()).unwrap());
+    let templates = [other, dashboard_file].map(|file| parse(&file.to_string()).unwrap());
 
     let dashboards = gather_dashboards(&templates[1], &templates).unwrap();
 
@@ -93,7 +93,10 @@ fn env_ref_takes_the_given_value_or_its_default_or_a_name_made_of_its_key() {
 
     let template = Template::parse(&text.to_string(), &values).unwrap();
 
-    let names: Vec<&str> = template.of_kind(Kind::Bucket).map(|it| it.name()).collect();
+    let names: Vec<&str> = template
+        .resources_with_kind(Kind::Bucket)
+        .map(|it| it.name())
+        .collect();
     assert_eq!(names, ["given", "usual", "env-c"]);
 }
 

@@ -67,7 +67,7 @@ fn read_template(body: &[u8]) -> Result<(Template, Vec<Dashboard>), String> {
     let text = str::from_utf8(body).map_err(|_| "it is not a text in UTF-8")?;
     let template = Template::parse(text, &BTreeMap::new()).map_err(|error| error.to_string())?;
 
-    match template.of_kind(Kind::Dashboard).count() {
+    match template.resources_with_kind(Kind::Dashboard).count() {
         0 => Err("it has no dashboard; `hyperbytedb influx apply` installs the buckets and tasks of a template".to_string()),
         1..=MAX_IMPORTED_DASHBOARDS => {
             let dashboards = gather_dashboards(&template, &[]).map_err(|error| error.to_string())?;

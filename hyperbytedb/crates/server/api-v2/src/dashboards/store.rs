@@ -55,13 +55,13 @@ pub(super) enum Content {
 }
 
 /// The series and the time of a point.
-pub(super) struct Place {
+pub(super) struct PointKey {
     tags: TagSet,
     time_ns: i64,
 }
 
-impl Place {
-    pub fn of(id: ResourceId) -> Self {
+impl PointKey {
+    pub fn for_dashboard(id: ResourceId) -> Self {
         Self {
             tags: TagSet(vec![(ID_TAG.to_string(), id.to_string())]),
             time_ns: POINT_TIME_NS,
@@ -71,7 +71,7 @@ impl Place {
     /// The id of the dashboard that belongs here, unless somebody has written a point where none does.
     fn proper_id(&self, proper_time_ns: i64) -> Option<ResourceId> {
         let id = ResourceId::parse(self.tags.get(ID_TAG)?)?;
-        (self.time_ns == proper_time_ns && self.tags == Self::of(id).tags).then_some(id)
+        (self.time_ns == proper_time_ns && self.tags == Self::for_dashboard(id).tags).then_some(id)
     }
 
     /// An id by which a stray point can be deleted. It is the same on all nodes.
@@ -84,13 +84,13 @@ impl Place {
 /// A stored point.
 pub(super) struct Entry {
     pub id: ResourceId,
-    pub place: Place,
+    pub key: PointKey,
     pub content: Content,
 }
 
 impl Entry {
     fn read(table: &Table, row: usize) -> Self {
-        let place = Place {
+        let key = PointKey {
             tags: table.series[table.series_indexes[row] as usize].clone(),
             time_ns: table.times[row],
         };
@@ -102,7 +102,7 @@ impl Entry {
         });
 
         let is_marker = json == Some(DELETED_MARKER.as_bytes());
-        let proper_id = place.proper_id(if is_marker {
+        let proper_id = key.proper_id(if is_marker {
             MARKER_TIME_NS
         } else {
             POINT_TIME_NS
@@ -120,8 +120,8 @@ impl Entry {
             ),
         };
         Self {
-            id: proper_id.unwrap_or_else(|| place.derived_id()),
-            place,
+            id: proper_id.unwrap_or_else(|| key.derived_id()),
+            key,
             content,
         }
     }
@@ -271,18 +271,18 @@ impl Writer<'_> {
     pub fn save(&self, id: ResourceId, record: &Record) -> Result<(), ApiError> {
         let json = serde_json::to_vec(record)
             .expect("texts, numbers and JSON values can always be serialized");
-        self.write(Place::of(id), &json)
+        self.write(PointKey::for_dashboard(id), &json)
     }
 
-    pub fn delete(&self, place: Place) -> Result<(), ApiError> {
+    pub fn delete(&self, key: PointKey) -> Result<(), ApiError> {
         // No filter selects only the series of a stray point, so the marker overwrites it.
-        let Some(id) = place.proper_id(POINT_TIME_NS) else {
-            return self.write(place, DELETED_MARKER.as_bytes());
+        let Some(id) = key.proper_id(POINT_TIME_NS) else {
+            return self.write(key, DELETED_MARKER.as_bytes());
         };
 
-        let marker = Place {
+        let marker = PointKey {
             time_ns: MARKER_TIME_NS,
-            ..place
+            ..key
         };
         self.write(marker, DELETED_MARKER.as_bytes())?;
 
@@ -296,16 +296,16 @@ impl Writer<'_> {
         })?)
     }
 
-    fn write(&self, place: Place, json: &[u8]) -> Result<(), ApiError> {
+    fn write(&self, key: PointKey, json: &[u8]) -> Result<(), ApiError> {
         self.store.create_database()?;
 
         let mut texts = Strings::default();
         texts.push(json);
         let table = Table {
             measurement: MEASUREMENT.to_string(),
-            series: vec![place.tags],
+            series: vec![key.tags],
             series_indexes: vec![0],
-            times: vec![place.time_ns],
+            times: vec![key.time_ns],
             fields: vec![FieldColumn {
                 name: JSON_FIELD.to_string(),
                 values: Values::String(texts),

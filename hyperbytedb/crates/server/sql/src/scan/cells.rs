@@ -10,8 +10,8 @@ const SAMPLED_SERIES: usize = 5000;
 /// The number of combinations of a series or a group with a time bucket that have a row.
 #[derive(Default)]
 pub(super) struct CellCounts {
-    pub of_series: u64,
-    pub of_groups: u64,
+    pub series_buckets: u64,
+    pub group_buckets: u64,
 }
 
 /// Assumes that each file and run has its rows spread evenly over its time and its series. The series that agree in
@@ -41,11 +41,11 @@ pub(super) fn estimate_cells(view: &ReadView, tags: &[&str], bucket_ns: u64) -> 
         let buckets = length(read_time) / bucket_ns as f64;
         let rows_per_series = rows as f64 / series.max(1) as f64 * length(read_time) / length(time);
         let series = series.min(selected);
-        let of_series = series as f64 * buckets.ceil().min(rows_per_series);
-        let of_groups = series.min(max_groups) as f64 * buckets.ceil();
+        let series_buckets = series as f64 * buckets.ceil().min(rows_per_series);
+        let group_buckets = series.min(max_groups) as f64 * buckets.ceil();
 
-        counts.of_series += of_series as u64;
-        counts.of_groups += of_groups.min(of_series) as u64;
+        counts.series_buckets += series_buckets as u64;
+        counts.group_buckets += group_buckets.min(series_buckets) as u64;
     }
     counts
 }

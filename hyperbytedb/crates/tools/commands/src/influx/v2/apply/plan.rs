@@ -174,7 +174,7 @@ impl Plan {
         let unused = files
             .templates
             .iter()
-            .flat_map(|template| template.of_kind(Kind::Variable))
+            .flat_map(|template| template.resources_with_kind(Kind::Variable))
             .filter(|variable| !used.contains(variable.name()))
             .map(|variable| (variable.clone(), "no dashboard of this command uses it"));
         self.left_out.extend(unused);
