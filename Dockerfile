@@ -1,5 +1,5 @@
-# Images of one file: `hyperbytedb` (the default), `slim` (the same without SQL or a shell), `replicator`, and `s3`, a
-# service to try buckets with.
+# Images of one file: `hyperbytedb` (the default), `drop-in` (the same, but it starts as root, as InfluxDB's images do),
+# `slim` (without SQL or a shell), `replicator`, and `s3`, a service to try buckets with.
 #
 #   docker build .                                compiles inside, and needs nothing but Docker
 #   docker build --build-arg PGO=1 .              the same with profile-guided optimization, as for a release
@@ -102,7 +102,7 @@ RUN /slim/usr/bin/hyperbytedb version \
         [ ! -e $licence ] || install -D -m 644 $licence /slim$licence || exit; \
     done
 
-# A stage inherits from one base only, so this repeats the settings of `runtime` and `hyperbytedb`. A test compares them.
+# A stage inherits from one base only, so this repeats the settings of `runtime` and `full`. A test compares them.
 FROM scratch AS slim
 COPY --from=slim-files /slim/ /
 WORKDIR /var/lib/hyperbytedb
@@ -114,6 +114,7 @@ LABEL org.opencontainers.image.title="HyperbyteDB" \
 ENV HYPERBYTEDB__CLUSTER__SOCKET_DIR=/run/hyperbytedb \
     HYPERBYTEDB__CLUSTER__REPLICATOR_DIR=/var/lib/hyperbytedb-replicator \
     HYPERBYTEDB__SERVER__BIND_ADDRESS=0.0.0.0 \
+    HYPERBYTEDB_IN_IMAGE=true \
     INFLUX_CONFIGS_PATH=/etc/influxdb2/influx-configs \
     INFLUXDB_CONFIG_PATH=/etc/influxdb/influxdb.conf \
     INFLUXDB_DATA_DIR=/var/lib/hyperbytedb/files \
@@ -125,7 +126,7 @@ HEALTHCHECK --interval=10s --timeout=5s --start-period=600s --retries=3 \
 ENTRYPOINT ["hyperbytedb"]
 CMD ["serve"]
 
-FROM runtime AS hyperbytedb
+FROM runtime AS full
 USER root
 # Health checks and init scripts written for InfluxDB's image call these.
 RUN (command -v curl && command -v wget) \
@@ -147,6 +148,7 @@ USER 1500:1500
 # InfluxDB's names of these directories: who has set them for its image moves ours with them, and our own
 # names win over both.
 ENV HYPERBYTEDB__SERVER__BIND_ADDRESS=0.0.0.0 \
+    HYPERBYTEDB_IN_IMAGE=true \
     INFLUX_CONFIGS_PATH=/etc/influxdb2/influx-configs \
     INFLUXDB_CONFIG_PATH=/etc/influxdb/influxdb.conf \
     INFLUXDB_DATA_DIR=/var/lib/hyperbytedb/files \
@@ -158,3 +160,12 @@ HEALTHCHECK --interval=10s --timeout=5s --start-period=600s --retries=3 \
     CMD ["hyperbytedb", "health"]
 ENTRYPOINT ["/entrypoint.sh"]
 CMD ["serve"]
+
+# `docker exec` and entry points are root in `/`, as in InfluxDB's images. The node gives up root before it serves.
+FROM full AS drop-in
+USER 0:0
+WORKDIR /
+ENV HYPERBYTEDB_GIVE_UP_ROOT=true
+
+# Docker builds the last stage by default.
+FROM full AS hyperbytedb

@@ -224,6 +224,7 @@ DOCKER_BUILD = $(if $(filter compiled prebuilt,$(BINARIES)),,$(error BINARIES mu
 image: $(if $(filter prebuilt,$(BINARIES)),$(if $(ARCH),,dist)) ## container images: the database with and without SQL, and the replicator
 	$(if $(and $(ARCH),$(filter prebuilt,$(BINARIES))),$(error BINARIES=prebuilt is only for this machine: leave out ARCH))
 	$(DOCKER_BUILD) --target hyperbytedb --tag hyperbytedb .
+	$(DOCKER_BUILD) --target drop-in --tag hyperbytedb-drop-in .
 	$(DOCKER_BUILD) --target slim --tag hyperbytedb-slim .
 	$(DOCKER_BUILD) --target replicator --tag hyperbytedb-replicator .
 

@@ -53,7 +53,7 @@ jobs:
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD }}
         run: |
           docker login "${REGISTRY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
-          for image in hyperbytedb hyperbytedb-slim hyperbytedb-replicator; do
+          for image in hyperbytedb hyperbytedb-drop-in hyperbytedb-slim hyperbytedb-replicator; do
               docker tag "$image" "$REGISTRY/$image:${GITHUB_REF_NAME#v}-${{ matrix.machine }}"
               docker push --quiet "$REGISTRY/$image:${GITHUB_REF_NAME#v}-${{ matrix.machine }}"
           done
@@ -77,7 +77,7 @@ jobs:
           docker login "${REGISTRY%%/*}" --username "$REGISTRY_USER" --password-stdin <<<"$REGISTRY_PASSWORD"
           version=${GITHUB_REF_NAME#v}
           latest=$(scripts/latest-release)
-          for image in hyperbytedb hyperbytedb-slim hyperbytedb-replicator; do
+          for image in hyperbytedb hyperbytedb-drop-in hyperbytedb-slim hyperbytedb-replicator; do
               tags=(--tag "$REGISTRY/$image:$version")
               [ "$GITHUB_REF_NAME" != "$latest" ] || tags+=(--tag "$REGISTRY/$image:latest")
               docker buildx imagetools create "${tags[@]}" \

@@ -101,7 +101,7 @@ async fn serve(service: HttpService) -> SocketAddr {
     let tcp = listen(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
     let address = tcp.local_addr().unwrap();
     let settings = settings::connections(&Config::default().server, 1_024);
-    let server = Server::new(Listeners { tcp, unix: None }, &settings).unwrap();
+    let server = Server::new(Listeners::from(tcp), &settings).unwrap();
     tokio::spawn(server.run(service, std::future::pending()));
     address
 }
@@ -232,7 +232,12 @@ async fn main() {
     workers.start(MemoryPurger::default());
     let services = NodeServices::open(&config, storage::Environment::default()).unwrap();
     let routes = services
-        .routes(&config, &mut workers, MirrorStatus::default())
+        .routes(
+            &config,
+            &mut workers,
+            MirrorStatus::default(),
+            Default::default(),
+        )
         .unwrap();
     let gate = services.gate(&config);
     let full_stack = stack(

@@ -13,6 +13,7 @@ mod node_services;
 mod peer_port;
 pub mod preflight;
 mod recovery;
+mod root;
 pub mod settings;
 mod stack;
 
@@ -21,7 +22,8 @@ use std::time::Duration;
 
 use ::listeners::{RunningListeners, WriteBackend};
 use bootstrap::FirstStartError;
-use config::Config;
+use commands::influxd::RunMode;
+use config::{Config, ConfigError};
 use daemon::worker::Workers;
 use http_server::layers::InFlightRequests;
 use http_server::server::{DrainingServer, ServerError};
@@ -36,8 +38,9 @@ use subscriber::{DeliveryWorker, Subscriber};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
+use self::influxdb_volume::{Takeover, VolumeError};
 use self::listeners::HttpServers;
-use crate::http::{ClickHouseBackends, HttpService};
+use crate::http::{ClickHouseBackends, HttpService, TakeoverNotice};
 pub use node_services::NodeServices;
 pub use recovery::{Recovery, Restart};
 pub use stack::stack;
@@ -85,6 +88,14 @@ pub enum AppError {
     ReplicationServer(#[from] ReplicationServerError),
     #[error("{0}")]
     FirstStart(#[from] FirstStartError),
+    #[error("{0}")]
+    Takeover(#[from] VolumeError),
+    #[error("{0}")]
+    Config(#[from] ConfigError),
+    #[error(
+        "cannot complete the switch from root to the node's user: {0}; add `user:` to the service"
+    )]
+    Root(nix::Error),
     #[error(
         "a cluster node sets itself up once the cluster has formed: start it without /init-influxdb.sh or `influxd init`"
     )]
@@ -111,11 +122,48 @@ impl AppError {
     }
 }
 
-/// Starts a node and serves requests until a shutdown signal arrives, or until the node must restart to recover.
+/// Takes over InfluxDB's data if that is due, and then runs the node.
 ///
 /// # Errors
 /// When the node cannot start; the message contains the cause.
-pub async fn serve(config: &Config, mut recovery: Recovery) -> Result<Option<Restart>, AppError> {
+pub async fn run(
+    mut config: Config,
+    mode: RunMode,
+    takeover: Option<Takeover>,
+    mut recovery: Recovery,
+) -> Result<Option<Restart>, AppError> {
+    // A node that has restarted itself had a catalog, and must wait for the disk with it.
+    if let Some(takeover) = takeover.filter(|_| !recovery.is_restart()) {
+        let main_port = takeover.run(&recovery).await?;
+        recovery.set_inherited_port(main_port);
+
+        let loaded = recovery.reload_config()?;
+        let directories = commands::node_directories::describe_directories(&loaded.config);
+        tracing::info!("{}", loaded.summary(&directories));
+        config = loaded.config;
+    }
+
+    match mode {
+        RunMode::Initialize => initialize(&config, &recovery).await.map(|()| None),
+        // Only a new program is certain to have closed all that root has opened.
+        RunMode::Serve
+            if root::precedes_first_start(&config) && !recovery.follows_other_program() =>
+        {
+            set_up(
+                &config,
+                config.auth.enabled,
+                HttpServers::unbound(&config)?,
+                &recovery,
+            )
+            .await?;
+            Ok(Some(Restart::after_first_start()))
+        }
+        RunMode::Serve => serve(&config, recovery).await,
+    }
+}
+
+/// Starts a node and serves requests until a shutdown signal arrives, or until the node must restart to recover.
+async fn serve(config: &Config, mut recovery: Recovery) -> Result<Option<Restart>, AppError> {
     let mut servers = match start_servers(config, &recovery) {
         Ok(servers) => servers,
         Err(error) => return after_failed_start(error, recovery, None).await,
@@ -123,9 +171,12 @@ pub async fn serve(config: &Config, mut recovery: Recovery) -> Result<Option<Res
     // From now on, closing the servers must close the port.
     drop(recovery.take_inherited_port());
 
+    let notice = influxdb_volume::read_notice(config);
+    root::give_up(config, &recovery).map_err(AppError::Root)?;
+
     // As in InfluxDB's image, the first start creates users only if authentication is on.
     let with_users = config.auth.enabled;
-    match App::open(config, with_users, &mut servers, &recovery).await {
+    match App::open(config, with_users, notice, &mut servers, &recovery).await {
         Ok(app) => Ok(app.run(servers, &recovery).await),
         Err(error) => after_failed_start(error, recovery, Some(servers)).await,
     }
@@ -133,18 +184,36 @@ pub async fn serve(config: &Config, mut recovery: Recovery) -> Result<Option<Res
 
 /// Runs the first start of a standalone node, if it is new, and stops. Users are created even if authentication is
 /// off: the node may be started with other settings, and anybody could then create the first admin.
-///
-/// # Errors
-/// Like [`serve`], and on a cluster node.
-pub async fn initialize(config: &Config, recovery: &Recovery) -> Result<(), AppError> {
+async fn initialize(config: &Config, recovery: &Recovery) -> Result<(), AppError> {
     if config.cluster.enabled {
         return Err(AppError::InitializeInCluster);
     }
 
-    let mut servers = start_servers(config, recovery)?;
-    let app = App::open(config, true, &mut servers, recovery).await?;
-    app.stop(servers.close().await, StopReason::Shutdown).await;
+    set_up(config, true, start_servers(config, recovery)?, recovery).await?;
     tracing::info!("the node is set up");
+    Ok(())
+}
+
+/// Opens the node, which runs its first start, and closes it again.
+async fn set_up(
+    config: &Config,
+    with_users: bool,
+    mut servers: HttpServers,
+    recovery: &Recovery,
+) -> Result<(), AppError> {
+    root::create_directories(config);
+
+    let app = App::open(
+        config,
+        with_users,
+        TakeoverNotice::default(),
+        &mut servers,
+        recovery,
+    )
+    .await?;
+    app.stop(servers.close().await, StopReason::Shutdown).await;
+
+    root::hand_over_files(config);
     Ok(())
 }
 
@@ -204,6 +273,7 @@ impl App {
     async fn open(
         config: &Config,
         with_users: bool,
+        takeover: TakeoverNotice,
         servers: &mut HttpServers,
         recovery: &Recovery,
     ) -> Result<Self, AppError> {
@@ -242,7 +312,7 @@ impl App {
         let mirror = start_mirror(config, &services, &mut workers, recovery).await?;
         let mirror_status = mirror.as_ref().map(Mirror::status).unwrap_or_default();
 
-        let routes = services.routes(config, &mut workers, mirror_status)?;
+        let routes = services.routes(config, &mut workers, mirror_status, takeover)?;
         let gate = services.gate(config);
         let http = HttpService::new(stack(config, in_flight.clone(), gate, routes));
 
@@ -271,7 +341,11 @@ impl App {
 
         // Clients must not reach a node that is not set up yet, so the other listeners open after this.
         first_start::run(config, &services, &http, servers, with_users).await?;
-        let listeners = ingest::bind_listeners(config, engine, statistics)?;
+        let listeners = if servers.are_bound() {
+            ingest::bind_listeners(config, engine, statistics)?
+        } else {
+            Vec::new()
+        };
         let backend = WriteBackend {
             engine: engine.clone(),
             schema_changer: components.schema_changer(),

@@ -189,6 +189,9 @@ fn redact_secrets(mut error: clap::Error) -> clap::Error {
 /// Runs the command given on the command line.
 #[must_use]
 pub fn run() -> ExitCode {
+    if let Err(error) = influxdb_volume::end_with_parent() {
+        return fail(&error);
+    }
     client::login::enable();
 
     let command_line: Vec<_> = std::env::args_os().collect();

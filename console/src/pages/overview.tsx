@@ -9,6 +9,7 @@ import { NodeTiles } from '../parts/node-tiles'
 import { Page } from '../parts/page'
 import { AuthenticationNotice, BackupNotice } from '../parts/precautions'
 import { Problem } from '../parts/problem'
+import { TakeoverNotice } from '../parts/takeover'
 import { link } from '../route'
 import { DASHBOARDS_DATABASE, type DatabaseAccess, useAccess } from '../server/access'
 import { type DatabaseSize, loadSizes } from '../server/overview'
@@ -109,6 +110,7 @@ export function Overview(): JSX.Element {
   return (
     <Page title="Overview" tools={isAdmin && <NewDatabase />}>
       <AuthenticationNotice />
+      {isAdmin && <TakeoverNotice />}
       <NodeTiles />
       <Databases />
     </Page>

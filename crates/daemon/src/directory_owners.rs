@@ -139,6 +139,19 @@ impl DirectoryOwners {
     }
 }
 
+/// Gives all that root owns inside a directory to an account, with the same care as after a repair.
+///
+/// # Errors
+/// When an entry cannot be given to the account. All others are.
+pub fn hand_over(directory: &Path, user: u32, group: u32) -> io::Result<()> {
+    let directory = OwnedDirectory {
+        location: DirectoryLocation::find(directory)?,
+        owner: Owner { user, group },
+        foreign: HashSet::new(),
+    };
+    directory.hand_back()
+}
+
 impl OwnedDirectory {
     fn record(location: DirectoryLocation, owner: Owner) -> Self {
         let mut foreign = HashSet::new();

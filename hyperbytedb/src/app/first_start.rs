@@ -85,6 +85,7 @@ async fn run_standalone(
         return Ok(());
     }
 
+    let were_bound = servers.are_bound();
     servers.close().await;
     let (listener, address) = listen_on_loopback(script_port()?)?;
     let (server, server_address) = bind_plain_server(config)?;
@@ -98,7 +99,9 @@ async fn run_standalone(
     };
     result?;
 
-    *servers = HttpServers::start(config, None)?;
+    if were_bound {
+        *servers = HttpServers::start(config, None)?;
+    }
     Ok(())
 }
 
@@ -127,7 +130,7 @@ fn bind_plain_server(config: &Config) -> Result<(Server, SocketAddr), AppError> 
     let mut settings = settings::connections(&config.server, raise_open_file_limit());
     settings.tls = None;
     let (tcp, address) = listen_on_loopback(0)?;
-    let server = Server::new(Listeners { tcp, unix: None }, &settings)?;
+    let server = Server::new(Listeners::from(tcp), &settings)?;
     Ok((server, address))
 }
 

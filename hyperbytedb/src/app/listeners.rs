@@ -15,13 +15,13 @@ use http_server::server::{
 };
 use storage::StartupProgress;
 use tokio::net::TcpListener;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::{AppError, peer_port, settings};
+use super::{AppError, influxdb_volume, peer_port, settings};
 use crate::http::{
     AccessLog, ClickHouseBackends, ClickHouseService, GateOpener, HandleErrorLayer, HttpService,
-    ResponseHeaders, StartGate, VersionRule, client_refusal, serve_only_peers, starting_refusal,
+    ResponseHeaders, StartAnswers, StartGate, VersionRule, client_refusal, serve_only_peers,
 };
 
 /// Each optional port gets this fraction of `server.max_connections`, and the main port the rest. Together they stay
@@ -38,6 +38,7 @@ pub struct HttpServers {
     main_socket: Option<OwnedFd>,
     connections_max: usize,
     outer_layers: OuterLayers,
+    answers: StartAnswers,
     pub progress: Arc<StartupProgress>,
 }
 
@@ -125,7 +126,7 @@ impl Port {
                 tcp = peer_port::bind(&address, main_address) => tcp?,
                 _ = &mut stopped => return None,
             };
-            let mut server = Server::new(Listeners { tcp, unix: None }, &settings)
+            let mut server = Server::new(Listeners::from(tcp), &settings)
                 .inspect_err(|error| tracing::error!("cannot listen for peers: {error}"))
                 .ok()?;
             if has_access_log {
@@ -175,36 +176,65 @@ impl HttpServers {
         let reserved = optional_ports * optional_settings.connections_max;
         settings.connections_max = connections_max.saturating_sub(reserved).max(1);
 
-        let outer_layers = OuterLayers::new(config)?;
+        let unbound = Self::unbound(config)?;
         let (main, main_socket) = bind_main(&config.server, &settings, inherited)?;
 
-        let progress = Arc::new(StartupProgress::default());
-        let body_limits = settings::body_limits(&config.server, config.cluster.body_limit_bytes());
-        let errors = HandleErrorLayer {
-            replaces_v2: config.influxdb2.is_replaced,
-        };
-        let drain = DrainLayer::new(body_limits);
-        let versions = VersionRule::new(&config.server);
-        let refusal = starting_refusal(progress.clone(), versions, drain.clone(), errors);
+        let layers = &unbound.outer_layers;
+        let refusal = unbound.answers.while_starting(unbound.progress.clone());
         let peers = config.has_peer_port.then(|| {
+            let StartAnswers {
+                versions,
+                drain,
+                errors,
+            } = unbound.answers.clone();
             let forbidden = client_refusal(versions, drain, errors);
-            Port::start_for_peers(
-                config,
-                optional_settings,
-                &outer_layers,
-                &refusal,
-                forbidden,
-            )
+            Port::start_for_peers(config, optional_settings, layers, &refusal, forbidden)
         });
         Ok(Self {
             peers,
-            main: Some(Port::start(main, &outer_layers, &refusal)),
-            clickhouse: clickhouse.map(|server| Port::start(server, &outer_layers, &refusal)),
-            main_socket: Some(main_socket),
+            main: Some(Port::start(main, layers, &refusal)),
+            clickhouse: clickhouse.map(|server| Port::start(server, layers, &refusal)),
+            main_socket,
             connections_max,
-            outer_layers,
-            progress,
+            ..unbound
         })
+    }
+
+    /// Servers without ports, for a node that only makes its first start.
+    pub fn unbound(config: &Config) -> Result<Self, AppError> {
+        let body_limits = settings::body_limits(&config.server, config.cluster.body_limit_bytes());
+        let answers = StartAnswers {
+            versions: VersionRule::new(&config.server),
+            drain: DrainLayer::new(body_limits),
+            errors: HandleErrorLayer {
+                replaces_v2: config.influxdb2.is_replaced,
+            },
+        };
+
+        Ok(Self {
+            main: None,
+            clickhouse: None,
+            peers: None,
+            main_socket: None,
+            connections_max: 0,
+            outer_layers: OuterLayers::new(config)?,
+            answers,
+            progress: Arc::default(),
+        })
+    }
+
+    pub fn are_bound(&self) -> bool {
+        self.main.is_some()
+    }
+
+    /// Answers every request at once from now on, with what `progress` says.
+    pub fn answer_for_takeover(&self, progress: watch::Receiver<String>) {
+        let service = self
+            .outer_layers
+            .wrap(self.answers.while_taking_over(progress));
+        for port in [&self.main, &self.clickhouse].into_iter().flatten() {
+            port.opener.open(service.clone());
+        }
     }
 
     /// Passes requests to the node from now on, including those that are being held.
@@ -252,7 +282,12 @@ fn bind_main(
     keys: &config::Server,
     settings: &ServerSettings,
     inherited: Option<BorrowedFd<'_>>,
-) -> Result<(Server, OwnedFd), AppError> {
+) -> Result<(Server, Option<OwnedFd>), AppError> {
+    if influxdb_volume::is_temporary() {
+        let unix = Some(bind_unix_socket(keys)?);
+        return Ok((Server::new(Listeners { tcp: None, unix }, settings)?, None));
+    }
+
     let ip = keys
         .bind_address
         .parse::<IpAddr>()
@@ -272,7 +307,11 @@ fn bind_main(
     } else {
         None
     };
-    Ok((Server::new(Listeners { tcp, unix }, settings)?, socket))
+    let tcp = Some(tcp);
+    Ok((
+        Server::new(Listeners { tcp, unix }, settings)?,
+        Some(socket),
+    ))
 }
 
 /// Returns the listener, and a second handle of it.
@@ -308,5 +347,5 @@ fn bind_clickhouse(address: SocketAddr, settings: &ServerSettings) -> Result<Ser
         address: format!("{address} (sql.clickhouse_bind_address)"),
         error,
     })?;
-    Ok(Server::new(Listeners { tcp, unix: None }, settings)?)
+    Ok(Server::new(Listeners::from(tcp), settings)?)
 }

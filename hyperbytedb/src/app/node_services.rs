@@ -29,7 +29,8 @@ use tower::Layer;
 
 use super::{AppError, settings};
 use crate::http::{
-    ActiveBackups, CompactionQueue, Dispatcher, HttpGate, Precautions, RouteBackends, VersionRule,
+    ActiveBackups, CompactionQueue, Dispatcher, HttpGate, Precautions, RouteBackends,
+    TakeoverNotice, VersionRule,
 };
 
 /// The components shared by the services of a node.
@@ -165,6 +166,7 @@ impl NodeServices {
         config: &Config,
         workers: &mut Workers,
         mirror: MirrorStatus,
+        takeover: TakeoverNotice,
     ) -> Result<Dispatcher, AppError> {
         let components = &self.components;
         let exporter = ExportWorker::new(
@@ -239,6 +241,7 @@ impl NodeServices {
             // The path is made absolute, because external programs may have another working directory.
             data_dir: std::path::absolute(&config.storage.data_dir).unwrap_or_default(),
             precautions: Precautions::new(config),
+            takeover,
             auth_enabled: config.auth.enabled,
             versions: VersionRule::new(&config.server),
             console_enabled: config.console.enabled,

@@ -27,7 +27,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{env, io};
 
-use config::Config;
+use config::{Config, ConfigError, LoadedConfig};
 use daemon::sockets::effective_ip;
 use rustix::process::{Pid, WaitOptions, waitpid};
 use storage::{DataIdentity, Engine, StorageError};
@@ -50,6 +50,8 @@ const STABLE_TIME: Duration = Duration::from_secs(300);
 pub struct Recovery {
     /// 0 if an operator or a service manager has started the node.
     restarts: u32,
+    /// True after any restart, also the one that follows a first start as root and does not count as one.
+    follows_other_program: bool,
     started: Instant,
     /// The main port of the previous program.
     inherited_port: Option<OwnedFd>,
@@ -103,19 +105,23 @@ impl Recovery {
     #[must_use]
     pub fn from_environment(config: &Config, config_file: Option<&Path>) -> Self {
         let restarts = env::var(RESTARTS_VARIABLE).ok();
+        let follows_other_program = restarts.is_some();
         let restarts = restarts.and_then(|text| text.parse().ok()).unwrap_or(0);
+        if follows_other_program {
+            daemon::program::restore_name();
+            reap_children();
+        }
 
         let mut inherited_port = None;
         let mut data_identity = None;
         if restarts > 0 {
-            daemon::program::restore_name();
-            reap_children();
             inherited_port = take_main_port(&config.server).ok().flatten();
             let json = env::var(DATA_VARIABLE).ok();
             data_identity = json.and_then(|json| serde_json::from_str(&json).ok());
         }
         Self {
             restarts,
+            follows_other_program,
             started: Instant::now(),
             inherited_port,
             startup: StartupConfig {
@@ -128,6 +134,24 @@ impl Recovery {
 
     pub(super) fn is_restart(&self) -> bool {
         self.restarts > 0
+    }
+
+    pub(super) fn follows_other_program(&self) -> bool {
+        self.follows_other_program
+    }
+
+    /// Loads the configuration again, from the sources of this start.
+    pub(super) fn reload_config(&self) -> Result<LoadedConfig, ConfigError> {
+        config::load_with_warnings(self.startup.file.as_deref())
+    }
+
+    /// Returns why this process could not start again now.
+    pub(super) fn find_obstacle(&self) -> Option<String> {
+        find_obstacle(None, &self.startup)
+    }
+
+    pub(super) fn set_inherited_port(&mut self, port: Option<OwnedFd>) {
+        self.inherited_port = port;
     }
 
     /// Fails if the directories no longer hold the data of the previous program.
@@ -284,6 +308,15 @@ fn reap_children() {
 }
 
 impl Restart {
+    /// A restart that has nothing to recover, and after which the node starts as usual.
+    pub(super) fn after_first_start() -> Self {
+        Self {
+            restarts: 0,
+            data_identity: None,
+            main_port: None,
+        }
+    }
+
     pub(super) fn with_main_port(self, main_port: Option<OwnedFd>) -> Self {
         Self { main_port, ..self }
     }

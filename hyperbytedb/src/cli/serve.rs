@@ -1,6 +1,6 @@
 //! `hyperbytedb serve`: prepares the process and runs the node in it.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -48,11 +48,14 @@ pub(super) fn serve(loaded: LoadedConfig, config_file: Option<&Path>, mode: RunM
     {
         tracing::warn!("{warning}");
     }
-    let influxdb_conf = std::env::var_os("INFLUXDB_CONFIG_PATH").map(PathBuf::from);
-    if let Err(error) = influxdb_volume::check(&config, influxdb_conf.as_deref()) {
-        return fail(&error);
-    }
-    if let Err(reason) = check::check_write_access(&config) {
+    let takeover = match influxdb_volume::check(&config) {
+        Ok(takeover) => takeover,
+        Err(error) => return fail(&error),
+    };
+    // A takeover has its own advice on a volume to which it cannot write.
+    if takeover.is_none()
+        && let Err(reason) = check::check_write_access(&config)
+    {
         return fail(&reason);
     }
     let storage = &config.storage;
@@ -73,12 +76,7 @@ pub(super) fn serve(loaded: LoadedConfig, config_file: Option<&Path>, mode: RunM
     };
 
     let recovery = Recovery::from_environment(&config, config_file);
-    let result = runtime.block_on(async {
-        match mode {
-            RunMode::Serve => app::serve(&config, recovery).await,
-            RunMode::Initialize => app::initialize(&config, &recovery).await.map(|()| None),
-        }
-    });
+    let result = runtime.block_on(app::run(config, mode, takeover, recovery));
 
     let outcome = match result {
         // The runtime still runs, since only it notices a signal.

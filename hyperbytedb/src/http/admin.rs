@@ -15,3 +15,4 @@ pub mod monitoring;
 pub mod precautions;
 pub mod repair;
 pub mod session;
+pub mod takeover;

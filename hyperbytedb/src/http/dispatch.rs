@@ -31,6 +31,7 @@ use tower::Service;
 use super::admin::backup::ActiveBackups;
 use super::admin::compaction::{self, CompactionQueue};
 use super::admin::precautions::Precautions;
+use super::admin::takeover::TakeoverNotice;
 use super::admin::{
     backup, cardinality, cluster, correct, files, iceberg, import, merge, migration, monitoring,
     repair, session,
@@ -70,6 +71,7 @@ pub struct RouteBackends {
     pub compactions: CompactionQueue,
     pub backups: ActiveBackups,
     pub precautions: Precautions,
+    pub takeover: TakeoverNotice,
     pub migration: MigrationService,
     /// The background workers that panicked.
     pub panicked_workers: PanickedWorkers,
@@ -393,6 +395,7 @@ impl RouteBackends {
             RouteAction::DebugVars => Ok(self.debug_vars()),
             RouteAction::LogLevel => monitoring::log_level(&request.method, parameters),
             RouteAction::Precautions => Ok(self.precautions.describe(&self.backups)),
+            RouteAction::Takeover => self.takeover.handle(&request.method),
             RouteAction::Session => Ok(session::describe(request, self.auth_enabled, engine)),
             RouteAction::Statements => {
                 monitoring::statements(&request.method, parameters, &self.statements)

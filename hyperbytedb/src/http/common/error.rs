@@ -25,7 +25,7 @@ use services::prometheus::PrometheusError;
 use services::statements::{FluxError, StatementError};
 use services::write::{PartialKind, WriteError};
 use sql::SqlError;
-use storage::{CorrectionError, RepairError, StartupStep, StorageError};
+use storage::{CorrectionError, RepairError, StorageError};
 
 pub use self::kind::ErrorKind;
 use super::format::ResponseFormat;
@@ -144,10 +144,10 @@ pub enum HttpError {
     Repair(#[from] RepairError),
 }
 
-/// The refusal of a node that has not loaded its data yet.
-#[derive(Debug, Clone, Copy, thiserror::Error)]
+/// The refusal of a node that has not loaded its data yet, with what the node is doing.
+#[derive(Debug, Clone, thiserror::Error)]
 #[error("the node is starting ({0}): try again")]
-pub struct Starting(pub StartupStep);
+pub struct Starting(pub String);
 
 /// A client's request has arrived at the peer port.
 #[derive(Debug, Clone, Copy, thiserror::Error)]

@@ -154,7 +154,7 @@ impl HttpError {
             return HttpError::OutcomeUnknown(*error);
         }
         if let Some(error) = error.downcast_ref::<Starting>() {
-            return HttpError::Starting(*error);
+            return HttpError::Starting(error.clone());
         }
         if let Some(error) = error.downcast_ref::<PeersOnly>() {
             return HttpError::PeersOnly(*error);

@@ -2,6 +2,9 @@
 //!
 //! The port is open from the beginning, and many scripts wait for nothing else. So a request is held, and passed on if
 //! the node gets ready in time. Otherwise it gets 503 and learns how far the start has come.
+//!
+//! A takeover of InfluxDB's data lasts too long for that. It holds no request, and lets the probes of liveness pass, since an
+//! orchestrator would otherwise kill the node before it has finished.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -9,7 +12,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use http_server::layers::{DrainLayer, query_string};
+use http_server::layers::{DrainLayer, DrainingBody, query_string};
 use hyper::body::Incoming;
 use hyper::header::{HeaderValue, RETRY_AFTER};
 use hyper::{Request, StatusCode};
@@ -24,7 +27,7 @@ use crate::http::common::request::RequestParameters;
 use crate::http::common::response::{HttpResponse, json};
 use crate::http::common::version::VersionRule;
 use crate::http::service::HttpService;
-use crate::http::v1::ping::health_body;
+use crate::http::v1::ping::{health_body, ping};
 
 /// The longest time for which a request is held.
 const MAX_HOLD: Duration = Duration::from_secs(10);
@@ -122,20 +125,72 @@ fn is_probe<B>(request: &Request<B>) -> bool {
     matches!(request.uri().path(), "/health" | "/ready")
 }
 
-/// A service that answers every request with 503 and the progress of the start.
-#[must_use]
-pub fn starting_refusal(
-    progress: Arc<StartupProgress>,
+/// The layers and the version of the answers that a node gives before it serves.
+#[derive(Clone)]
+pub struct StartAnswers {
+    pub versions: VersionRule,
+    pub drain: DrainLayer,
+    pub errors: HandleErrorLayer,
+}
+
+impl StartAnswers {
+    /// A service that answers every request with 503 and the progress of the start.
+    #[must_use]
+    pub fn while_starting(&self, progress: Arc<StartupProgress>) -> HttpService {
+        let versions = self.versions;
+        self.service(move |request| {
+            refuse(request, Starting(progress.step().to_string()), versions)
+        })
+    }
+
+    /// Like [`StartAnswers::while_starting`], but `/ping` and `/health` pass. `progress` says what the takeover is doing.
+    #[must_use]
+    pub fn while_taking_over(&self, progress: watch::Receiver<String>) -> HttpService {
+        let versions = self.versions;
+        self.service(move |request| {
+            answer_during_takeover(request, Starting(progress.borrow().clone()), versions)
+        })
+    }
+
+    fn service<F>(&self, answer: F) -> HttpService
+    where
+        F: Fn(&Request<DrainingBody<Incoming>>) -> Result<HttpResponse, BoxError>
+            + Clone
+            + Send
+            + Sync
+            + 'static,
+    {
+        let layers = ServiceBuilder::new()
+            .layer(self.versions.identify_layer())
+            .layer(self.drain.clone())
+            .layer(self.errors);
+        HttpService::new(layers.service_fn(move |request| ready(answer(&request))))
+    }
+}
+
+fn parameters<B>(request: &Request<B>) -> RequestParameters {
+    RequestParameters::from_query_string(query_string(request.uri(), request.extensions()))
+}
+
+fn answer_during_takeover<B>(
+    request: &Request<B>,
+    starting: Starting,
     versions: VersionRule,
-    drain: DrainLayer,
-    errors: HandleErrorLayer,
-) -> HttpService {
-    let layers = ServiceBuilder::new()
-        .layer(versions.identify_layer())
-        .layer(drain)
-        .layer(errors);
-    let refuse = move |request| ready(refuse(&request, Starting(progress.step()), versions));
-    HttpService::new(layers.service_fn(refuse))
+) -> Result<HttpResponse, BoxError> {
+    let parameters = parameters(request);
+    match request.uri().path() {
+        "/ping" => {
+            let version = versions.choose_for_ping(&parameters, request.headers());
+            Ok(ping(&parameters, version))
+        }
+        "/health" => {
+            let version = versions.choose(&parameters, request.headers());
+            let mut body = health_body("pass", &starting.to_string(), version);
+            body["is_taking_over"] = true.into();
+            Ok(json(StatusCode::OK, &body))
+        }
+        _ => refuse(request, starting, versions),
+    }
 }
 
 fn refuse<B>(
@@ -147,11 +202,7 @@ fn refuse<B>(
         return Err(starting.into());
     }
 
-    let query = query_string(request.uri(), request.extensions());
-    let version = versions.choose(
-        &RequestParameters::from_query_string(query),
-        request.headers(),
-    );
+    let version = versions.choose(&parameters(request), request.headers());
     let body = health_body("fail", &starting.to_string(), version);
 
     let mut response = json(StatusCode::SERVICE_UNAVAILABLE, &body);

@@ -450,6 +450,14 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::for_admins("/api/v1/precautions", "GET", RouteAction::Precautions)
     },
     Route {
+        description: "Tells the console's Overview about the node's [takeover](drop-in.md#the-takeover). `report` has a \
+        `summary` of what has arrived, and `notes` on what has stayed behind or is inactive. It is null if there was no \
+        takeover, and after `DELETE` has dismissed it. `warning` is null unless the node has found at its start that InfluxDB \
+        has run again.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/takeover""#,
+        ..Route::for_admins("/api/v1/takeover", "GET, DELETE", RouteAction::Takeover)
+    },
+    Route {
         description: "Starts a compaction. To compact only part of the data, set `db`, `rp`, `measurement`, `from` or \
         `to` in the JSON body. The request waits up to `wait_secs` seconds for the compaction to finish, and returns \
         202 if it is still running.\n\n\

@@ -5,13 +5,13 @@ use serde_json::{Value, json};
 
 use super::keys::Config;
 use super::repeated::{REPEATED_SECTIONS, split_instances};
-use super::sources::{Settings, for_each_key, merge};
+use super::sources::{for_each_key, merge};
 
 /// The defaults, overridden by the configured values.
 ///
 /// # Errors
 /// When values do not fit their types, such as a port above 65535. There is one error for each key.
-pub fn to_config(Settings(settings): &Settings) -> Result<Config, Vec<String>> {
+pub fn to_config(settings: &Value) -> Result<Config, Vec<String>> {
     let defaults = json!(Config::default());
     deserialize(&defaults, settings).map_err(|error| {
         // The error does not name its key, so each key is tried on its own.

@@ -110,6 +110,15 @@ impl InfluxDbSettings {
 
         let v2 = V2Container::detect(&environment);
         v2.apply(&mut converted.settings);
+        // An owner who has turned TLS on in another way has also chosen its files.
+        let enables_tls = |settings: &Table| {
+            let server = settings.get("server");
+            server.and_then(|keys| keys.get("tls_enabled")?.as_bool()) == Some(true)
+        };
+        if !enables_tls(&native.0) && !enables_tls(&converted.settings) {
+            v2.apply_tls(&mut converted.settings);
+        }
+
         let unknown = variables.unknown.iter();
         let warnings = unknown.map(|name| format!("{name}: InfluxDB has no such variable"));
         converted.unsupported.extend(warnings);
@@ -169,7 +178,7 @@ impl InfluxDbSettings {
 
     /// Returns an error for each access restriction that InfluxDB's settings ask for but the effective configuration
     /// does not enforce.
-    pub fn unmet_restrictions(&self, config: &Config) -> Vec<String> {
+    pub fn unmet_restrictions(&self, config: &Config, settings: &Settings) -> Vec<String> {
         let server = &config.server;
         let min_version = self.keys.get("tls.min-version").and_then(Value::as_str);
         let requires_tls_13 = min_version.is_some_and(|version| version.ends_with("1.3"));
@@ -218,7 +227,7 @@ impl InfluxDbSettings {
             .filter_map(|setting| setting.error(config));
         failed
             .chain(unread)
-            .chain(self.v2.errors(config))
+            .chain(self.v2.errors(config, settings))
             .chain(self.v3_variable_errors())
             .collect()
     }

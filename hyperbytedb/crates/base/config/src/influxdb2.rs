@@ -6,18 +6,19 @@
 mod settings;
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use toml::Table;
 
 use self::settings::{
-    BIND_ADDRESS, BOLT_PATH, CONFIG_VARIABLE, ENGINE_PATH, TLS_FILES, TLS_MIN_VERSION, V2Settings,
+    BIND_ADDRESS, BOLT_PATH, CONFIG_VARIABLE, ENGINE_PATH, Setting, TLS_FILES, TLS_MIN_VERSION,
+    V2Settings,
 };
 pub use self::settings::{Effect, SETTINGS, is_unmet, variable_name};
 use super::Config;
 use super::convert::set_key;
+use super::sources::Settings;
+use super::volume::{has_store, is_on_volume};
 
 /// The prefix of the variables with which InfluxDB's image sets up a new server.
 pub const INIT_PREFIX: &str = "DOCKER_INFLUXDB_INIT_";
@@ -27,7 +28,8 @@ pub const IMAGE_DATA_ROOT: &str = "/var/lib/hyperbytedb";
 /// start. Earlier versions ignored that address, and their nodes must stay where their clients find them.
 pub const FOLLOWS_FILE_MARKER: &str = "follows-influxdb2-address";
 pub(crate) const BIND_VARIABLE: &str = "INFLUXD_HTTP_BIND_ADDRESS";
-const IMAGE_VOLUME: &str = "/var/lib/influxdb2";
+pub(crate) const IMAGE_VOLUME: &str = "/var/lib/influxdb2";
+pub(crate) const BOLT_NAME: &str = "influxd.bolt";
 const IMAGE_CONFIG_DIRECTORY: &str = "/etc/influxdb2";
 /// The variable that our image sets, the directory in it, and the key.
 const DIRECTORIES: [(&str, &str, &str); 3] = [
@@ -51,19 +53,6 @@ fn has_image_directories(environment: &BTreeMap<String, String>) -> bool {
     DIRECTORIES.iter().all(|(name, directory, _)| {
         environment.get(*name) == Some(&format!("{IMAGE_DATA_ROOT}/{directory}"))
     })
-}
-
-fn has_catalog(meta_dir: &Path) -> bool {
-    meta_dir.join("CURRENT").exists()
-}
-
-/// Returns true if a path is, or would be, on another file system than the image's own directories.
-fn is_on_volume(path: &Path) -> bool {
-    let device = |path: &Path| {
-        let mut ancestors = path.ancestors();
-        ancestors.find_map(|path| Some(fs::metadata(path).ok()?.dev()))
-    };
-    device(path) != device(Path::new("/var/lib"))
 }
 
 /// What a node takes over from the container of an InfluxDB 2.x.
@@ -92,7 +81,7 @@ impl V2Container {
         let file = file.ok().flatten().unwrap_or_default();
         Self {
             file_error,
-            ..Self::from_mounts(environment, file, &is_on_volume, &has_catalog)
+            ..Self::from_mounts(environment, file, &is_on_volume, &has_store)
         }
     }
 
@@ -112,7 +101,7 @@ impl V2Container {
 
         let is_in_image = has_image_directories(environment);
         let usual = Path::new(IMAGE_VOLUME);
-        let bolt_path = path(BOLT_PATH).or_else(|| is_in_image.then(|| usual.join("influxd.bolt")));
+        let bolt_path = path(BOLT_PATH).or_else(|| is_in_image.then(|| usual.join(BOLT_NAME)));
         let configured = bolt_path.as_deref().and_then(Path::parent);
         let candidates = configured.into_iter().chain([usual]);
         let volumes: Vec<&Path> = candidates
@@ -159,7 +148,7 @@ impl V2Container {
             .settings
             .get(BIND_ADDRESS)
             .filter(|setting| setting.is_from_file)?;
-        (!has_catalog(meta_dir) || meta_dir.join(FOLLOWS_FILE_MARKER).exists())
+        (!has_store(meta_dir) || meta_dir.join(FOLLOWS_FILE_MARKER).exists())
             .then_some(&setting.value)
     }
 
@@ -179,8 +168,17 @@ impl V2Container {
         }
     }
 
+    /// Turns TLS on if both the certificate and the key are given, as InfluxDB does.
+    pub fn apply_tls(&self, settings: &mut Table) {
+        if let [Some(certificate), Some(key)] = TLS_FILES.map(|name| self.settings.get(name)) {
+            set_key(settings, "server.tls_enabled", true);
+            set_key(settings, "server.tls_cert_path", certificate.value.as_str());
+            set_key(settings, "server.tls_key_path", key.value.as_str());
+        }
+    }
+
     /// The restrictions that the container asks for and the configuration does not enforce.
-    pub fn errors(&self, config: &Config) -> Vec<String> {
+    pub fn errors(&self, config: &Config, settings: &Settings) -> Vec<String> {
         let mut errors = Vec::new();
         if self.has_init_variables && !config.auth.enabled {
             errors.push(format!(
@@ -189,14 +187,19 @@ impl V2Container {
         }
         errors.extend(self.file_error.clone());
         let is_encrypted = config.server.tls_enabled;
-        let files = TLS_FILES.iter().filter_map(|name| self.settings.get(*name));
-        errors.extend(files.filter(|_| !is_encrypted).map(|setting| {
-            format!(
-                "{} asks for TLS, which the node does not take from this setting; set server.tls_enabled, \
-                 server.tls_cert_path and server.tls_key_path",
-                setting.origin
-            )
-        }));
+        let mut files = TLS_FILES.iter().filter_map(|name| self.settings.get(*name));
+        if let Some(Setting { origin, .. }) = files.next() {
+            if files.next().is_none() && !is_encrypted {
+                errors.push(format!("{origin} asks for TLS, which needs both tls-cert and tls-key; set the other one too"));
+            } else if !is_encrypted {
+                errors.push(format!("{origin} asks for TLS, but server.tls_enabled = false overrides it; remove one of the two"));
+            } else if config.cluster.enabled && !settings.is_set_by_owner("server.tls_enabled") {
+                errors.push(format!(
+                    "{origin} asks for TLS, but the replicator does not read it; set server.tls_enabled, \
+                     server.tls_cert_path and server.tls_key_path for both programs"
+                ));
+            }
+        }
         let version = self.settings.get(TLS_MIN_VERSION);
         errors.extend(version.filter(|setting| is_encrypted && setting.value.ends_with("1.3")).map(|setting| {
             format!("{}: TLS 1.2 cannot be turned off; remove the setting, or terminate TLS in a proxy", setting.origin)

@@ -1,5 +1,5 @@
-//! The configuration. Later sources override earlier ones: built-in defaults, InfluxDB's file and variables, a TOML
-//! file, the environment (`HYPERBYTEDB__SECTION__KEY`). All errors are reported at once.
+//! The configuration. Later sources override earlier ones: built-in defaults, InfluxDB's file and variables, the
+//! settings of a takeover, a TOML file, the environment (`HYPERBYTEDB__SECTION__KEY`). All errors are reported at once.
 
 pub mod bootstrap;
 pub mod client_configs;
@@ -25,8 +25,10 @@ mod repeated;
 mod scratch;
 mod sources;
 mod sql;
+pub mod takeover_file;
 mod validate;
 mod variables;
+pub mod volume;
 
 use std::path::{Path, PathBuf};
 
@@ -34,6 +36,7 @@ use proto::config::KeySpellings;
 
 use self::influxdb::InfluxDbSettings;
 use self::sources::Settings;
+use self::takeover_file::TakeoverFile;
 
 pub use duration::DurationSetting;
 pub use iceberg::Iceberg;
@@ -109,17 +112,21 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
 /// # Errors
 /// Like [`load`].
 pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigError> {
-    let (mut influxdb, mut settings, mut config) = read_sources(file, None)?;
-    // Whether the address counts depends on the node's directory, which all sources together decide.
-    if let Some(address) = influxdb
+    let (mut influxdb, mut settings, mut config) = read_sources(file, None, None)?;
+
+    // These two sources depend on the node's directory, which all others together decide.
+    let takeover = TakeoverFile::read(&config).map_err(|error| ConfigError(vec![error]))?;
+    let v2_address = influxdb
         .v2
-        .address_in_file(Path::new(&config.storage.meta_dir))
-    {
-        (influxdb, settings, config) = read_sources(file, Some(address))?;
+        .address_in_file(Path::new(&config.storage.meta_dir));
+    if takeover.is_some() || v2_address.is_some() {
+        (influxdb, settings, config) = read_sources(file, v2_address, takeover.as_ref())?;
+    }
+    if let Some(takeover) = &takeover {
+        takeover.add_receivers(&mut config);
     }
 
     let mut warnings = settings.ignored_key_warnings();
-    config.influxdb2 = influxdb.v2.server.clone();
     if config.influxdb2.is_replaced
         && !settings.contains("cardinality.max_tag_values_per_measurement")
     {
@@ -144,7 +151,7 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
     warnings.extend(oversights::tilde_warnings(&config));
     warnings.extend(peer_port::warnings(&config));
     validate::check_values(&config, &mut errors);
-    errors.extend(influxdb.unmet_restrictions(&config));
+    errors.extend(influxdb.unmet_restrictions(&config, &settings));
     warnings.extend(influxdb.native.overridden_directories(&config));
     errors.extend(influxdb.native.abandoned_directories(&config));
     for variable in KeySpellings::new(&Config::default()).misspelt_variables() {
@@ -161,7 +168,8 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
         return Err(ConfigError(errors));
     }
 
-    let files = influxdb.path().into_iter().chain(file);
+    let takeover_path = takeover.as_ref().map(|takeover| takeover.path.as_path());
+    let files = influxdb.path().into_iter().chain(takeover_path).chain(file);
     Ok(LoadedConfig {
         config,
         warnings,
@@ -173,10 +181,14 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
 fn read_sources(
     file: Option<&Path>,
     v2_address: Option<&str>,
+    takeover: Option<&TakeoverFile>,
 ) -> Result<(InfluxDbSettings, Settings, Config), ConfigError> {
     let influxdb = InfluxDbSettings::load(v2_address).map_err(|error| ConfigError(vec![error]))?;
-    let settings = Settings::load(&influxdb, file).map_err(ConfigError)?;
-    let config = deserialize::to_config(&settings).map_err(ConfigError)?;
+    let settings = Settings::load(&influxdb, takeover, file).map_err(ConfigError)?;
+    let mut config = deserialize::to_config(&settings.all).map_err(ConfigError)?;
+
+    config.influxdb2 = influxdb.v2.server.clone();
+    volume::place_directories(&mut config, &|key| settings.is_set_by_owner(key));
     Ok((influxdb, settings, config))
 }
 

@@ -16,6 +16,12 @@ pub fn parse_origin(text: &str) -> Option<Origin> {
     (is_bare && is_http && !url.as_str().contains('*')).then_some(origin)
 }
 
+/// Returns true if this node would accept `text` as an entry of `notifications.allowed_origins`.
+#[must_use]
+pub fn may_allow(text: &str, config: &Config) -> bool {
+    parse_origin(text).is_some_and(|origin| !is_own(&origin, config))
+}
+
 /// Returns true if an origin is this node, as far as that shows without resolving a name.
 fn is_own(origin: &Origin, config: &Config) -> bool {
     let Origin::Tuple(_, host, port) = origin else {

@@ -28,7 +28,7 @@ pub fn missing_switch_warnings(config: &Config, settings: &Settings) -> Vec<Stri
     }
 
     for section in REPEATED_SECTIONS {
-        for (index, instance) in split_instances(&settings.0[section]).iter().enumerate() {
+        for (index, instance) in split_instances(&settings.all[section]).iter().enumerate() {
             // InfluxDB's default file has an empty section for each listener.
             if instance.as_object().is_some_and(|keys| !keys.is_empty()) {
                 let path = instance_path(section, index);

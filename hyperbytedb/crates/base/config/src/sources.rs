@@ -11,35 +11,44 @@ use super::Config;
 use super::ignored_keys::is_ignored;
 use super::influxdb::InfluxDbSettings;
 use super::repeated::{REPEATED_SECTIONS, number_instances, parse_index};
+use super::takeover_file::TakeoverFile;
 
 /// The keys that any source sets, without the defaults.
-pub struct Settings(pub Value);
+pub struct Settings {
+    pub all: Value,
+    /// Those of the file of `--config` and of our own variables.
+    by_owner: Value,
+}
 
 impl Settings {
-    /// Merges a file of ours in place of InfluxDB's, the settings converted from InfluxDB's, the file of `--config` and
-    /// the environment. Later ones take precedence.
+    /// Merges a file of ours in place of InfluxDB's, the settings converted from InfluxDB's, those of a takeover, the file
+    /// of `--config` and the environment. Later ones take precedence.
     ///
     /// # Errors
     /// When the file cannot be read, or there are unknown keys or wrong types.
-    pub fn load(influxdb: &InfluxDbSettings, file: Option<&Path>) -> Result<Self, Vec<String>> {
+    pub fn load(
+        influxdb: &InfluxDbSettings,
+        takeover: Option<&TakeoverFile>,
+        file: Option<&Path>,
+    ) -> Result<Self, Vec<String>> {
         let defaults = serde_json::json!(Config::default());
         let mut sources = vec![
             check_socket_mode(serde_json::json!(influxdb.native.0))?,
             serde_json::json!(influxdb.converted.settings),
         ];
-        if let Some(file) = file {
-            sources.push(read_file(file)?);
+        if let Some(takeover) = takeover {
+            sources.push(check_socket_mode(serde_json::json!(takeover.settings))?);
         }
-        sources.push(extract(&environment(&defaults))?);
-        let mut merged = Value::Object(Map::new());
-        for mut source in sources {
-            number_instances(&mut source);
-            merge(&mut merged, &source);
-        }
+
+        let mut owners_sources = Vec::from_iter(file.map(read_file).transpose()?);
+        owners_sources.push(extract(&environment(&defaults))?);
+        let by_owner = merge_all(owners_sources.clone());
+        sources.extend(owners_sources);
+
         let mut errors = Vec::new();
-        let settings = check_value(&defaults, merged, "", &mut errors);
+        let all = check_value(&defaults, merge_all(sources), "", &mut errors);
         if errors.is_empty() {
-            Ok(Self(settings))
+            Ok(Self { all, by_owner })
         } else {
             Err(errors)
         }
@@ -47,14 +56,18 @@ impl Settings {
 
     /// Returns true if a source sets the key, given as `section.name`.
     pub fn contains(&self, key: &str) -> bool {
-        let mut names = key.split('.');
-        names.try_fold(&self.0, Value::get).is_some()
+        has_key(&self.all, key)
+    }
+
+    /// Returns true if the file of `--config` or one of our own variables sets the key.
+    pub fn is_set_by_owner(&self, key: &str) -> bool {
+        has_key(&self.by_owner, key)
     }
 
     /// A warning for each key that this version accepts but ignores.
     pub fn ignored_key_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
-        for_each_key(&self.0, &mut Vec::new(), &mut |path, _| {
+        for_each_key(&self.all, &mut Vec::new(), &mut |path, _| {
             let path = path.join(".");
             if is_ignored(&path) {
                 warnings.push(format!("{path}: has no effect in this version"));
@@ -62,6 +75,19 @@ impl Settings {
         });
         warnings
     }
+}
+
+fn has_key(settings: &Value, key: &str) -> bool {
+    key.split('.').try_fold(settings, Value::get).is_some()
+}
+
+fn merge_all(sources: Vec<Value>) -> Value {
+    let mut merged = Value::Object(Map::new());
+    for mut source in sources {
+        number_instances(&mut source);
+        merge(&mut merged, &source);
+    }
+    merged
 }
 
 fn read_file(file: &Path) -> Result<Value, Vec<String>> {

@@ -140,6 +140,11 @@ fn find_unread(data: &Path, meta: &MetaDb) -> Result<Vec<UnreadPath>, Error> {
     let deleted: HashMap<PathBuf, bool> = shard_paths.collect();
     let mut unread = Vec::new();
     for database in list_directory(data)? {
+        // If the data directory is a volume of its own, a node's directories lie among the databases.
+        if database.path.join("meta/CURRENT").exists() {
+            continue;
+        }
+
         for policy in list_directory(&database.path)? {
             // This directory holds the series file, not a retention policy.
             if policy.path.ends_with("_series") {

@@ -42,6 +42,7 @@ mod files;
 mod fixtures;
 #[cfg(test)]
 mod fuzz_tests;
+mod inventory;
 mod precreation;
 mod read_ahead;
 mod rows;
@@ -58,6 +59,7 @@ mod wal;
 
 pub use dataset::{Dataset, UnreadPath, UnreadReason, open, open_for_restore};
 pub use error::{Corruption, CorruptionKind, Error};
+pub use inventory::Inventory;
 pub use rows::{Column, SeriesRows};
 pub use schema::{
     ContinuousQuery, Database, Privilege, RetentionPolicy, Schema, Subscription, User,

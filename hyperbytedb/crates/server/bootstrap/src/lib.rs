@@ -164,6 +164,12 @@ pub struct FirstStart {
     credentials: Credentials,
 }
 
+/// Returns true if the first start of the standalone node with this catalog has begun, but has not ended.
+#[must_use]
+pub fn is_first_start_incomplete(meta_dir: &Path) -> bool {
+    meta_dir.join(ATTEMPT_FILE).exists()
+}
+
 /// An empty variable counts as not set, since Compose passes on those that have no value.
 fn environment_variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())

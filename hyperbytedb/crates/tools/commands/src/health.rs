@@ -96,9 +96,16 @@ fn check_health(
     let response = session.send(Method::GET, path, "", Bytes::new(), REQUEST_TIMEOUT)?;
     let status = response.status;
     let body = String::from_utf8_lossy(&session.read_to_end(response.body)?).into_owned();
-    match status {
-        200 if serde_json::from_str::<Value>(&body).is_ok() => Ok(body),
-        200 => Err(connection.unexpected_response_error("JSON")),
-        _ => Err(ConnectionError::Rejected(body)),
+    if status != 200 {
+        return Err(ConnectionError::Rejected(body));
     }
+
+    let mut report: Value =
+        serde_json::from_str(&body).map_err(|_| connection.unexpected_response_error("JSON"))?;
+    // During a takeover, the route passes only so that a liveness probe does not kill the copy.
+    if report["is_taking_over"] == true {
+        report["status"] = "fail".into();
+        return Err(ConnectionError::Rejected(report.to_string()));
+    }
+    Ok(body)
 }

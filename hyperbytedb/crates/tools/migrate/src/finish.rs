@@ -65,6 +65,9 @@ pub struct FinishCommand {
     /// No client has used the node, so the source is right whatever earlier attempts did, and however long they took
     #[arg(long, hide = true)]
     no_clients: bool,
+    /// InfluxDB has stopped for good, and the node will send to this origin, so tasks that send only to such stay active
+    #[arg(long = "allowed-origin", hide = true)]
+    allowed_origins: Vec<String>,
 }
 
 #[derive(Debug, Clone, Args)]
@@ -323,7 +326,7 @@ impl FinishCommand {
                 format_count(forwarded, "value")
             ))?;
         }
-        self.close(api, Some(&run))?;
+        self.close(api, Some(&mut run))?;
         run.state.add(ReportEntry::Finished(now_ns()))?;
         // `migrate-volume` uses a temporary node, and prints the variable itself.
         if run.source.v2().is_some() && !self.no_clients && api.is_open_to_anybody() {
@@ -338,14 +341,17 @@ impl FinishCommand {
     }
 
     /// Starts the continuous queries or the tasks, and closes the migration.
-    fn close(&self, api: &mut NodeApi, run: Option<&FinalRun>) -> Result<(), CommandError> {
+    fn close(&self, api: &mut NodeApi, mut run: Option<&mut FinalRun>) -> Result<(), CommandError> {
         let mut failures = Vec::new();
-        if let Some(v2) = run.and_then(|run| run.source.v2()) {
-            if run.is_some_and(|run| run.includes_tasks) {
-                failures.extend(start_tasks(api, v2).err().map(|error| error.to_string()));
+        if let Some(run) = &mut run
+            && let Some(v2) = run.source.v2()
+        {
+            if run.includes_tasks {
+                let result = start_tasks(api, v2, &self.allowed_origins, &mut run.state);
+                failures.extend(result.err().map(|error| error.to_string()));
             }
         } else if !self.skip.contains(&SchemaPart::Cqs) {
-            let source = run.map(|run| &run.source);
+            let source = run.as_ref().map(|run| &run.source);
             let status = api.status(None)?;
             let holes = if self.no_clients {
                 Vec::new()
@@ -367,6 +373,11 @@ impl FinishCommand {
                 )?;
             }
             failures = continuous_queries::start(api, &status, source)?;
+        }
+
+        // The backfills may have taken long.
+        if !self.force {
+            failures.extend(run.and_then(|run| run.source.describe_change()));
         }
         failures.iter().for_each(|failure| warn(failure));
         if failures.is_empty() || self.force {
@@ -417,8 +428,13 @@ fn are_all_dropped<'a>(names: impl Iterator<Item = &'a str>, status: &MigrationS
     names.peek().is_some() && names.all(is_dropped)
 }
 
-fn start_tasks(api: &mut NodeApi, source: V2Source<'_>) -> Result<(), CommandError> {
-    let (tasks, mut notes) = source.tasks(&api.status(None)?, now_ns());
+fn start_tasks(
+    api: &mut NodeApi,
+    source: V2Source<'_>,
+    allowed_origins: &[String],
+    state: &mut StateWriter,
+) -> Result<(), CommandError> {
+    let (tasks, mut notes) = source.tasks(&api.status(None)?, now_ns(), allowed_origins);
     // One at a time, since all together may exceed the limit of a request.
     for secret in merge_secrets(source.installation, &mut notes) {
         let response: SyncResponse = api.call("secrets", &storage::Secrets::from([secret]))?;
@@ -426,8 +442,9 @@ fn start_tasks(api: &mut NodeApi, source: V2Source<'_>) -> Result<(), CommandErr
     }
 
     let response: SyncResponse = api.call("tasks", &tasks)?;
-    for note in notes.iter().chain(&response.notes) {
-        print(&format!("note: {}\n", escape_line(note)));
+    for note in notes.into_iter().chain(response.notes) {
+        print(&format!("note: {}\n", escape_line(&note)));
+        state.add(ReportEntry::Note(note))?;
     }
     print(&format!("tasks: {} migrated\n", tasks.len()));
     Ok(())

@@ -34,6 +34,7 @@ mod shadow;
 mod shard_marks;
 mod source;
 mod state;
+mod unattended;
 mod v2;
 mod verification;
 mod worker;
@@ -53,6 +54,7 @@ pub use restore::{BackupRestore, RestoreSelection, close_restore};
 use selection::MigrationSelection;
 pub use shadow::ShadowCommand;
 use source::SourceOptions;
+pub use unattended::{RunOutcome, SourceSurvey};
 
 /// The name of the subscriptions through which InfluxDB forwards new points to the node.
 const SUBSCRIPTION: &str = "hyperbytedb";

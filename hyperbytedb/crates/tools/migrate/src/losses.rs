@@ -19,6 +19,10 @@ pub const NOT_UTF8: &str =
 pub const NAME_NOT_UTF8: &str = "names or tag values that are not UTF-8 have U+FFFD for each wrong byte, so series that \
     differed only in such bytes may have merged";
 
+/// How the reasons of [`influxdb_files::Error::Read`] and [`influxdb_files::CorruptionKind::ReadFailed`] begin. The state
+/// file has only their texts.
+const READ_ERROR_STARTS: [&str; 2] = ["cannot read ", "reading failed "];
+
 pub struct DataLoss {
     /// The number of values, or of corrupt parts.
     pub count: u64,
@@ -43,6 +47,21 @@ impl LossSummary {
     pub fn is_serious(&self) -> bool {
         let harmless = [EXPIRED, EXPIRED_BY_CLIENT, NOT_UTF8, NAME_NOT_UTF8];
         self.0.keys().any(|reason| !harmless.contains(&&**reason))
+    }
+
+    /// Returns true if the disk did not deliver something, which it may do the next time.
+    pub fn has_read_error(&self) -> bool {
+        self.0.keys().any(|reason| {
+            READ_ERROR_STARTS
+                .iter()
+                .any(|start| reason.starts_with(start))
+        })
+    }
+
+    /// The lines of the report, except that on points which InfluxDB no longer had either.
+    pub fn unexpected_lines(mut self) -> Vec<String> {
+        self.0.remove(EXPIRED);
+        self.report_lines().collect()
     }
 
     /// A line of the report for each reason.
@@ -72,6 +91,34 @@ impl LossSummary {
                 reason: reason.clone(),
                 location: total.location.clone(),
             });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::ErrorKind;
+
+    use influxdb_files::{CorruptionKind, Error};
+
+    use super::*;
+
+    #[test]
+    fn error_of_the_disk_is_a_read_error_and_corruption_is_not() {
+        let cannot_open = Error::Read {
+            path: "01.tsm".into(),
+            source: ErrorKind::TimedOut.into(),
+        };
+        for (reason, expected) in [
+            (cannot_open.to_string(), true),
+            (
+                CorruptionKind::ReadFailed(ErrorKind::TimedOut).to_string(),
+                true,
+            ),
+            (CorruptionKind::Truncated.to_string(), false),
+        ] {
+            let losses = LossSummary([(reason, LossTotal::default())].into());
+            assert_eq!(losses.has_read_error(), expected, "{losses:?}");
         }
     }
 }

@@ -10,7 +10,6 @@ use client::output::{
 use observability::secrets::redact_urls_in;
 use storage::migration::ValueOutcome;
 
-use super::losses::LossSummary;
 use super::run::now_ns;
 use super::state::{CopiedShard, MigrationReport, PolicyReport, ReportEntry, ValueDifference};
 use super::verification::is_fault;
@@ -280,12 +279,7 @@ fn detail_lines(report: &MigrationReport) -> Vec<String> {
         lines.push("more differences are counted in the table".to_string());
     }
 
-    let mut losses = LossSummary::default();
-    report
-        .shards
-        .iter()
-        .for_each(|shard| losses.extend(&shard.losses));
-    lines.extend(losses.report_lines());
+    lines.extend(report.total_losses().report_lines());
 
     lines.extend(
         report

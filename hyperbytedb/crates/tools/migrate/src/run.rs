@@ -214,6 +214,7 @@ impl MigrationRun<'_> {
         notes.extend(self.copy_dashboards(api, selections)?);
         notes.extend(skip_dropped_policies(&mut jobs));
         let results = self.process(&jobs)?;
+        read_problems.extend(self.check_source_stood_still(&mut jobs));
         notes.extend(report::explain_overlaps(&jobs, &results));
         notes.extend(report::explain_dropped_targets(&jobs));
         notes.extend(self.remover.notes(self.mode == JobMode::Final));
@@ -239,6 +240,19 @@ impl MigrationRun<'_> {
         entries.into_iter().try_for_each(|entry| state.add(entry))?;
         report::print_report(&state.report, false);
         Ok(state)
+    }
+
+    /// Returns a problem if the source has changed during the final run, whose jobs then cannot count as equal.
+    fn check_source_stood_still(&self, jobs: &mut [MigrationJob]) -> Option<String> {
+        if self.mode != JobMode::Final {
+            return None;
+        }
+
+        let problem = self.source.describe_change()?;
+        for job in jobs {
+            job.is_complete = false;
+        }
+        Some(problem)
     }
 
     /// What changes or stays behind if the source is an InfluxDB 2.x.

@@ -11,7 +11,7 @@ use client::influx_login::InfluxLogin;
 use client::output::CommandError;
 use client::server_url::has_port;
 use influxdb_files::{
-    Column, Corruption, CorruptionKind, Dataset, Schema, SeriesRows, ShardBatches,
+    Column, Corruption, CorruptionKind, Dataset, Inventory, Schema, SeriesRows, ShardBatches,
 };
 use migration_protocol::MigrationStatus;
 use observability::secrets::redact_url;
@@ -82,6 +82,8 @@ pub struct FileSource {
     is_restore: bool,
     dataset: Dataset,
     as_of_ns: Option<i64>,
+    /// The files before any of them was read; `None` for a backup.
+    inventory: Option<Inventory>,
     missing_shards_are_empty: bool,
     /// Empty unless the source is an InfluxDB 2.x.
     places: Places,
@@ -223,6 +225,7 @@ impl SourceOptions {
             scratch_dir: self.reading.scratch.clone(),
         };
         let location = influxdb_files::InfluxSource::find(path, &options)?;
+        let inventory = Inventory::take(&location);
         let dataset = if self.reading.for_restore {
             influxdb_files::open_for_restore(&location)?
         } else {
@@ -243,6 +246,7 @@ impl SourceOptions {
         Ok(MigrationSource::Files(Box::new(FileSource {
             dataset,
             as_of_ns,
+            inventory,
             missing_shards_are_empty: self.reading.missing_shards_are_empty,
             places: Places::new(),
             is_restore: self.reading.for_restore,
@@ -329,6 +333,20 @@ impl MigrationSource {
     /// Returns true if a running InfluxDB was found to be using the source's directories.
     pub fn is_in_use(&self) -> bool {
         matches!(self, Self::Files(files) if files.dataset.running_server.is_some() || files.dataset.is_locked)
+    }
+
+    /// Says how InfluxDB's directories have changed since they were opened, if they have. That also shows a server whose
+    /// process cannot be seen.
+    pub fn describe_change(&self) -> Option<String> {
+        let Self::Files(files) = self else {
+            return None;
+        };
+
+        let path = files.inventory.as_ref()?.find_change()?;
+        Some(format!(
+            "{} has changed during the migration, so InfluxDB is still running, perhaps in another container: stop it",
+            path.display()
+        ))
     }
 
     /// Identifiers by which the node recognises the server, now and in a later run. `recorded` are those that it has.

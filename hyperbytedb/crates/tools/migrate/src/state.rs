@@ -178,6 +178,15 @@ impl MigrationReport {
         path.exists().then(|| Self::read(path)).transpose()
     }
 
+    /// The losses of all shards.
+    pub fn total_losses(&self) -> LossSummary {
+        let mut losses = LossSummary::default();
+        for shard in &self.shards {
+            losses.extend(&shard.losses);
+        }
+        losses
+    }
+
     pub fn add(&mut self, entry: ReportEntry) {
         match entry {
             ReportEntry::Started(endpoints) => self.endpoints = Some(endpoints),

@@ -22,7 +22,7 @@ use migration_protocol::{
 };
 use storage::{BucketLabel, Mapping, OrganizationProfile, ResourceId};
 
-pub use self::alerts::merge_secrets;
+pub use self::alerts::{merge_secrets, receivers};
 use self::places::natural_place;
 pub use self::places::{Places, place_buckets};
 use self::rights::Accounts;

@@ -19,7 +19,7 @@ fn configure(settings: &[(&str, Value)]) -> Config {
     for (key, value) in settings {
         *config.pointer_mut(&pointer(key)).unwrap() = value.clone();
     }
-    crate::deserialize::to_config(&crate::sources::Settings(config)).unwrap()
+    crate::deserialize::to_config(&config).unwrap()
 }
 
 fn derive(mebibytes: u64, settings: &[(&str, Value)]) -> (Config, DerivedLimits) {

@@ -33,9 +33,19 @@ const MAX_HEADERS: usize = 100;
 
 /// The sockets on which the server listens.
 pub struct Listeners {
-    pub tcp: TcpListener,
+    /// `None` for a server that only its Unix socket may reach.
+    pub tcp: Option<TcpListener>,
     /// The optional Unix socket. It is never encrypted, because its traffic does not leave the machine.
     pub unix: Option<UnixSocket>,
+}
+
+impl From<TcpListener> for Listeners {
+    fn from(tcp: TcpListener) -> Self {
+        Self {
+            tcp: Some(tcp),
+            unix: None,
+        }
+    }
 }
 
 /// The settings of the accept loop.
@@ -121,7 +131,10 @@ impl Server {
     #[must_use]
     pub fn url(&self) -> String {
         let unspecified = SocketAddr::from(([0, 0, 0, 0], 0));
-        let address = self.listeners.tcp.local_addr().unwrap_or(unspecified);
+        let tcp = self.listeners.tcp.as_ref();
+        let address = tcp
+            .and_then(|tcp| tcp.local_addr().ok())
+            .unwrap_or(unspecified);
         match self.tls {
             Some(_) => format!("https://{address}"),
             None => format!("http://{address}"),
@@ -159,7 +172,7 @@ impl Server {
             };
 
             let accepted = tokio::select! {
-                accepted = self.listeners.tcp.accept() => accepted.map(|(stream, client)| {
+                accepted = accept_tcp(self.listeners.tcp.as_ref()) => accepted.map(|(stream, client)| {
                     tokio::spawn(tcp.clone().oneshot(self.tcp_connection(stream, client, permit)));
                 }),
                 accepted = UnixSocket::accept(self.listeners.unix.as_ref()) => accepted.map(|stream| {
@@ -198,6 +211,14 @@ impl Server {
             client_address: self.attaches_client_address.then_some(address),
             certificate: None,
         }
+    }
+}
+
+/// Waits forever if there is no listener.
+async fn accept_tcp(listener: Option<&TcpListener>) -> io::Result<(TcpStream, SocketAddr)> {
+    match listener {
+        Some(listener) => listener.accept().await,
+        None => std::future::pending().await,
     }
 }
 

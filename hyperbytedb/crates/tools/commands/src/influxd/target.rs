@@ -37,7 +37,10 @@ impl ConfigFiles {
     pub(super) fn from_container_command() -> Self {
         let command_line = fs::read_to_string("/proc/1/cmdline").unwrap_or_default();
         let files = Self::from_command_line(command_line.split('\0'));
-        let resolve = |path: PathBuf| Path::new("/proc/1/cwd").join(path);
+        // Root in a container may not follow this link once the node has become another user. `docker exec` starts in the
+        // same directory as the node, unless an entry point has left it.
+        let directory = fs::read_link("/proc/1/cwd").unwrap_or_default();
+        let resolve = |path: PathBuf| directory.join(path);
         Self {
             influxdb: files.influxdb.map(resolve),
             native: files.native.map(resolve),

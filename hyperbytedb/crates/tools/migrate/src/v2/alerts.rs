@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use influxdb_files::v2::{Installation, Task};
 use migration_protocol::MONITORING_BUCKET;
 use storage::{Secret, Secrets};
+use task_script::TaskFeatures;
 use url::Url;
 
 /// The packages that have a default URL, each with its origin.
@@ -46,34 +47,58 @@ pub(super) fn sender_note(task: &Task) -> String {
     )
 }
 
-/// The origins of the strings that begin with a URL, or else the defaults of the script's packages. This is a search
-/// of the text, since a URL may be computed from rows or secrets.
-fn origins(script: &str) -> BTreeSet<String> {
-    let mut origins = BTreeSet::new();
-    for (index, _) in script.match_indices("\"http") {
-        // PagerDuty only shows this one as a link.
-        if script[..index].trim_end().ends_with("clientURL:") {
-            continue;
-        }
-        let text = script[index + 1..]
-            .split(['"', '$'])
-            .next()
-            .unwrap_or_default();
-        let origin = Url::parse(text).map(|url| url.origin());
-        if let Ok(origin) = origin
-            && origin.is_tuple()
-        {
-            origins.insert(origin.ascii_serialization());
-        }
+/// The origins to which a task may send, by its script and by the secrets that this names.
+pub fn receivers(installation: &Installation, task: &Task) -> BTreeSet<String> {
+    let script = &task.flux;
+    if !TaskFeatures::find(script).sends {
+        return BTreeSet::new();
     }
 
+    let in_secrets = installation
+        .secrets
+        .iter()
+        .filter(|secret| secret.organization == task.organization && mentions(script, &secret.name))
+        .filter_map(|secret| web_origin(secret.value.as_deref()?));
+    let mut receivers = written_origins(script);
+    receivers.extend(in_secrets);
+
+    // Without that argument, any URL in the script is only a link in a message.
+    if receivers.is_empty() || !script.contains("url:") {
+        receivers.extend(default_origins(script));
+    }
+    receivers
+}
+
+/// The origins in a script, or else the defaults of its packages.
+fn origins(script: &str) -> BTreeSet<String> {
+    let mut origins = written_origins(script);
     if origins.is_empty() {
-        let imported = DEFAULT_ORIGINS
-            .iter()
-            .filter(|(package, _)| mentions(script, package));
-        origins.extend(imported.map(|(_, origin)| (*origin).to_string()));
+        origins.extend(default_origins(script));
     }
     origins
+}
+
+/// The origins of the strings that begin with a URL. This is a search of the text, since a URL may be computed from rows
+/// or secrets.
+fn written_origins(script: &str) -> BTreeSet<String> {
+    script
+        .match_indices("\"http")
+        // PagerDuty only shows this one as a link.
+        .filter(|(index, _)| !script[..*index].trim_end().ends_with("clientURL:"))
+        .filter_map(|(index, _)| web_origin(script[index + 1..].split(['"', '$']).next()?))
+        .collect()
+}
+
+fn default_origins(script: &str) -> impl Iterator<Item = String> {
+    DEFAULT_ORIGINS
+        .iter()
+        .filter(|(package, _)| mentions(script, package))
+        .map(|(_, origin)| (*origin).to_string())
+}
+
+fn web_origin(text: &str) -> Option<String> {
+    let url = Url::parse(text).ok()?;
+    matches!(url.scheme(), "http" | "https").then(|| url.origin().ascii_serialization())
 }
 
 /// The secrets to copy. If organizations have different values under one name, none is copied, so that no task sends

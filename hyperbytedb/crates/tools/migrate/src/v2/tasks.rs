@@ -8,13 +8,19 @@ use storage::{PolicyName, ResourceId, TaskDefinition, TaskOwner, TaskSchedule, V
 use task_script::TaskFeatures;
 
 use super::V2Source;
-use super::alerts::{sender_note, uses_monitoring};
+use super::alerts::{receivers, sender_note, uses_monitoring};
 use super::places::natural_place;
 use super::rights::Accounts;
 
 impl V2Source<'_> {
-    /// The tasks to create on a node with this status, and notes on those that are postponed or made inactive.
-    pub fn tasks(self, status: &MigrationStatus, now_ns: i64) -> (Vec<SourceTask>, Vec<String>) {
+    /// The tasks to create on a node with this status, and notes on those that are postponed or made inactive. A task
+    /// that sends stays active only if all its receivers are among `allowed_origins`.
+    pub fn tasks(
+        self,
+        status: &MigrationStatus,
+        now_ns: i64,
+        allowed_origins: &[String],
+    ) -> (Vec<SourceTask>, Vec<String>) {
         let mut on_node = BTreeMap::new();
         for (name, database) in &status.databases {
             let policies = database.policies.iter();
@@ -68,7 +74,7 @@ impl V2Source<'_> {
                 )
             }));
 
-            let fault = script_note(task, now_ns);
+            let fault = self.script_fault(task, now_ns, allowed_origins);
             let lacks_secrets =
                 TaskFeatures::find(&task.flux).reads_secrets && !accounts.may_read_secrets(task);
             if lacks_secrets {
@@ -87,6 +93,21 @@ impl V2Source<'_> {
         }
 
         (tasks, notes)
+    }
+
+    /// Like [`script_note`], but a task may send to `allowed_origins`.
+    fn script_fault(self, task: &Task, now_ns: i64, allowed_origins: &[String]) -> Option<String> {
+        let receivers = receivers(self.installation, task);
+        let may_send = task.is_active
+            && !receivers.is_empty()
+            && receivers
+                .iter()
+                .all(|origin| allowed_origins.contains(origin));
+
+        if may_send && task_script::check(&task.flux, now_ns).is_ok() {
+            return None;
+        }
+        script_note(task, now_ns)
     }
 }
 

@@ -4,7 +4,8 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use config::Config;
+use crate::influxdb::CONFIG_PATH_VARIABLE;
+use crate::{Config, Storage};
 
 /// One of the three directories that InfluxDB and this node both have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -23,6 +24,40 @@ impl DirectoryKind {
             Self::Meta => "INFLUXDB_META_DIR",
             Self::Data => "INFLUXDB_DATA_DIR",
             Self::Wal => "INFLUXDB_DATA_WAL_DIR",
+        }
+    }
+
+    /// The node's key for the directory.
+    pub fn key(self) -> &'static str {
+        match self {
+            Self::Meta => "storage.meta_dir",
+            Self::Data => "storage.data_dir",
+            Self::Wal => "storage.wal_dir",
+        }
+    }
+
+    pub fn setting(self, storage: &Storage) -> &str {
+        match self {
+            Self::Meta => &storage.meta_dir,
+            Self::Data => &storage.data_dir,
+            Self::Wal => &storage.wal_dir,
+        }
+    }
+
+    pub fn set(self, storage: &mut Storage, path: &Path) {
+        let setting = match self {
+            Self::Meta => &mut storage.meta_dir,
+            Self::Data => &mut storage.data_dir,
+            Self::Wal => &mut storage.wal_dir,
+        };
+        *setting = path.to_string_lossy().into_owned();
+    }
+
+    /// The name that our images give to the node's directory.
+    pub fn node_name(self) -> &'static str {
+        match self {
+            Self::Data => "files",
+            Self::Meta | Self::Wal => self.usual_name(),
         }
     }
 
@@ -97,14 +132,22 @@ fn find_enclosing_data(node_dir: &Path) -> Option<PathBuf> {
 }
 
 /// The directories of an InfluxDB. At least one has its files; the others are where they should be.
-pub(super) struct InfluxDbDirectories {
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InfluxDbDirectories {
     pub meta: PathBuf,
     pub data: PathBuf,
     pub wal: PathBuf,
 }
 
 impl InfluxDbDirectories {
+    /// Returns true if `meta.db` is in its place.
+    #[must_use]
+    pub fn has_metadata(&self) -> bool {
+        DirectoryKind::Meta.is_at(&self.meta)
+    }
+
     /// The paths of the directories that exist.
+    #[must_use]
     pub fn with_files(&self) -> Vec<String> {
         let paths = [&self.meta, &self.data, &self.wal].into_iter();
         paths
@@ -124,9 +167,9 @@ pub(super) struct InfluxDbLayout {
 }
 
 impl InfluxDbLayout {
-    pub fn read(config: &Config, influxdb_conf: Option<&Path>) -> Self {
+    pub fn read(config: &Config) -> Self {
         // The configuration has been loaded, so a file that cannot be read here is one that may be missing.
-        let text = influxdb_conf
+        let text = std::env::var_os(CONFIG_PATH_VARIABLE)
             .and_then(|path| fs::read_to_string(path).ok())
             .unwrap_or_default();
         let conf: toml::Table = text
@@ -175,7 +218,7 @@ impl InfluxDbLayout {
     }
 
     /// The places of one directory, in the order in which InfluxDB prefers them.
-    fn candidates(&self, kind: DirectoryKind) -> Vec<PathBuf> {
+    pub fn candidates(&self, kind: DirectoryKind) -> Vec<PathBuf> {
         let variable = self.variable(kind).map(PathBuf::from);
         let beside_variables = self
             .variables

@@ -1,0 +1,104 @@
+//! `takeover.toml`: the settings that follow from the InfluxDB whose data a node has taken over.
+//!
+//! The file lies beside the node's directories, so the owner adds no variable. It overrides InfluxDB's settings, because a
+//! leftover `auth-enabled = false` of 1.x must never open a node that has come from 2.x. Only our own keys override it.
+
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use proto::config::describe_toml_error;
+use toml::{Table, Value};
+
+use super::Config;
+use super::convert::set_key;
+use super::notifications::may_allow;
+
+pub const FILE_NAME: &str = "takeover.toml";
+
+const HEADER: &str = "\
+# These settings follow from the InfluxDB whose data this node has taken over. The node reads them at every start.
+# HYPERBYTEDB__ variables and the file of --config override them, but their allowed_origins add to those below.
+
+";
+
+/// The text of the file. `receivers` are the origins to which InfluxDB's active tasks send.
+#[must_use]
+pub fn text(is_v2: bool, receivers: &[String]) -> String {
+    let mut settings = Table::new();
+    // InfluxDB 1.x has settings of its own for authentication, which the node goes on reading.
+    if is_v2 {
+        set_key(&mut settings, "auth.enabled", true);
+        set_key(&mut settings, "server.report_v2_version", true);
+        set_key(
+            &mut settings,
+            "cardinality.max_tag_values_per_measurement",
+            0,
+        );
+    }
+    if !receivers.is_empty() {
+        set_key(
+            &mut settings,
+            "notifications.allowed_origins",
+            receivers.to_vec(),
+        );
+    }
+    format!("{HEADER}{settings}")
+}
+
+/// The directory that a migration of a volume has created for the node, if its catalog is still in one.
+#[must_use]
+pub fn directory(config: &Config) -> Option<&Path> {
+    let meta_dir = Path::new(&config.storage.meta_dir);
+    meta_dir.parent().filter(|_| meta_dir.ends_with("meta"))
+}
+
+pub(crate) struct TakeoverFile {
+    pub path: PathBuf,
+    pub settings: Table,
+}
+
+impl TakeoverFile {
+    /// Returns `None` if the node has no such file.
+    pub fn read(config: &Config) -> Result<Option<Self>, String> {
+        let Some(path) = directory(config).map(|directory| directory.join(FILE_NAME)) else {
+            return Ok(None);
+        };
+
+        // A process that may not even look for the file cannot open the catalog beside it, and so serves nothing.
+        let text = match fs::read_to_string(&path) {
+            Ok(text) => text,
+            Err(error) if error.kind() == ErrorKind::NotFound || !path.exists() => return Ok(None),
+            Err(error) => return Err(format!("{}: {error}", path.display())),
+        };
+        let settings = text.parse().map_err(|error| {
+            format!("{}: {}", path.display(), describe_toml_error(&text, &error))
+        })?;
+        Ok(Some(Self { path, settings }))
+    }
+
+    /// Adds the file's receivers to those that the owner allows.
+    pub fn add_receivers(&self, config: &mut Config) {
+        let receivers = self
+            .settings
+            .get("notifications")
+            .and_then(|section| section.get("allowed_origins")?.as_array())
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str);
+
+        for receiver in receivers {
+            let is_listed = config
+                .notifications
+                .allowed_origins
+                .iter()
+                .any(|origin| origin == receiver);
+            if !is_listed && may_allow(receiver, config) {
+                config
+                    .notifications
+                    .allowed_origins
+                    .push(receiver.to_string());
+            }
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! The node into which InfluxDB's data is copied, before any client may see it.
+//!
+//! It has no authentication, so it has no port either: only a Unix socket in a private directory leads to it. It has no
+//! listeners and no init scripts, so the result contains InfluxDB's state and nothing else.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::net::UnixListener;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bootstrap::SCRIPTS_VARIABLE;
+use client::connection::{Connection, ConnectionError};
+use config::Config;
+use rustix::process::{Pid, Signal, getppid, kill_process, set_parent_process_death_signal};
+use tempfile::TempDir;
+
+use super::copy::{CopyError, io_error};
+
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The address that commands are given together with the socket. It supplies only the name of the host.
+pub(super) const SOCKET_URL: &str = "http://localhost";
+/// The variable with which a copy starts its child processes. Its value is the id of the parent.
+const PARENT_VARIABLE: &str = "HYPERBYTEDB_COPYING_PROCESS";
+/// The start of the log message with which a node begins to serve.
+const LISTEN_MESSAGE: &str = "listening on http";
+const SOCKET_NAME: &str = "node.sock";
+
+/// Returns true in the process of a temporary node.
+pub fn is_temporary() -> bool {
+    std::env::var_os(PARENT_VARIABLE).is_some()
+}
+
+/// Makes a child process of a copy end when its parent is killed. It would otherwise keep the directories locked against
+/// the next attempt.
+///
+/// # Errors
+/// When the parent has ended already.
+pub fn end_with_parent() -> io::Result<()> {
+    let Ok(parent) = std::env::var(PARENT_VARIABLE) else {
+        return Ok(());
+    };
+
+    set_parent_process_death_signal(Some(Signal::KILL))?;
+    if Pid::as_raw(getppid()).to_string() == parent {
+        Ok(())
+    } else {
+        Err(io::Error::other(
+            "the process that makes the copy has ended",
+        ))
+    }
+}
+
+/// A command for this program that ignores the container's settings.
+pub(super) fn own_program() -> io::Result<Command> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command
+        .arg0("hyperbytedb")
+        .env_clear()
+        .env(PARENT_VARIABLE, std::process::id().to_string())
+        .stdin(Stdio::null());
+    Ok(command)
+}
+
+/// Sleeps between two looks at something that takes long.
+///
+/// # Errors
+/// When the copy has been cancelled.
+pub(super) fn pause(is_cancelled: &AtomicBool) -> Result<(), CopyError> {
+    if is_cancelled.load(Ordering::Relaxed) {
+        return Err(CopyError::Cancelled);
+    }
+
+    std::thread::sleep(POLL_INTERVAL);
+    Ok(())
+}
+
+/// A child process that is killed on drop.
+pub(super) struct ChildProcess(pub Child);
+
+impl ChildProcess {
+    /// Returns the exit status once there is one.
+    pub fn poll(&mut self) -> Result<Option<ExitStatus>, CopyError> {
+        self.0.try_wait().map_err(CopyError::Process)
+    }
+
+    pub fn wait(&mut self, is_cancelled: &AtomicBool) -> Result<ExitStatus, CopyError> {
+        loop {
+            match self.poll()? {
+                Some(status) => return Ok(status),
+                None => pause(is_cancelled)?,
+            }
+        }
+    }
+}
+
+impl Drop for ChildProcess {
+    fn drop(&mut self) {
+        // The process may have ended already.
+        let _ignored = self.0.kill();
+        let _ignored = self.0.wait();
+    }
+}
+
+/// The settings that decide whether the temporary node accepts a point. They are those of the node that will use the result.
+pub(super) fn limits(config: &Config) -> Config {
+    let mut limits = Config {
+        cardinality: config.cardinality.clone(),
+        write: config.write.clone(),
+        ..Config::default()
+    };
+    limits.storage.disk_min_free_mb = config.storage.disk_min_free_mb;
+    limits
+}
+
+pub(super) struct TemporaryNode {
+    process: ChildProcess,
+    log_path: PathBuf,
+    socket_directory: TempDir,
+}
+
+impl TemporaryNode {
+    /// Starts a node with its directories in `root`, and waits until it serves. `config` is that of the node which will
+    /// use them.
+    pub fn start(
+        config: &Config,
+        root: &Path,
+        scratch: &Path,
+        is_v2: bool,
+        is_cancelled: &AtomicBool,
+    ) -> Result<Self, CopyError> {
+        let socket_directory = create_socket_directory(scratch).map_err(io_error(scratch))?;
+        let socket = socket_directory.path().join(SOCKET_NAME);
+
+        let mut settings = limits(config);
+        settings.storage.set_common_root(root);
+        settings.server.unix_socket_enabled = true;
+        settings.server.unix_socket_path = socket.to_string_lossy().into_owned();
+        // Without authentication, the tasks of InfluxDB 2.x would run with all rights. It has no continuous queries.
+        settings.continuous_queries.enabled = !is_v2;
+        // `migrate finish` waits for backfills, which start at the next check.
+        settings.continuous_queries.run_interval = "200ms".into();
+
+        let log_path = scratch.join("node.log");
+        let process = spawn(&settings, scratch, &log_path).map_err(io_error(scratch))?;
+        let mut node = Self {
+            process: ChildProcess(process),
+            log_path,
+            socket_directory,
+        };
+
+        while !node.log().contains(LISTEN_MESSAGE) {
+            node.check_running()?;
+            pause(is_cancelled)?;
+        }
+        Ok(node)
+    }
+
+    pub fn socket(&self) -> PathBuf {
+        self.socket_directory.path().join(SOCKET_NAME)
+    }
+
+    pub fn connection(&self) -> Result<Connection, ConnectionError> {
+        Ok(Connection::from_url(SOCKET_URL, None)?.with_unix_socket(Some(self.socket())))
+    }
+
+    /// # Errors
+    /// When the node has ended, for example because the kernel has killed it for its memory.
+    pub fn check_running(&mut self) -> Result<(), CopyError> {
+        match self.process.poll()? {
+            Some(status) => Err(self.failure(status)),
+            None => Ok(()),
+        }
+    }
+
+    pub fn stop(mut self, is_cancelled: &AtomicBool) -> Result<(), CopyError> {
+        kill_process(Pid::from_child(&self.process.0), Signal::TERM)
+            .map_err(|error| CopyError::Process(error.into()))?;
+
+        let status = self.process.wait(is_cancelled)?;
+        if status.success() {
+            Ok(())
+        } else {
+            Err(self.failure(status))
+        }
+    }
+
+    fn log(&self) -> String {
+        String::from_utf8_lossy(&fs::read(&self.log_path).unwrap_or_default()).into_owned()
+    }
+
+    fn failure(&self, status: ExitStatus) -> CopyError {
+        let log = self.log();
+        CopyError::Node { status, log }
+    }
+}
+
+fn spawn(settings: &Config, scratch: &Path, log_path: &Path) -> io::Result<Child> {
+    let config_path = scratch.join("node.toml");
+    let no_scripts = scratch.join("no-scripts");
+    fs::write(
+        &config_path,
+        settings.changed_to_toml().map_err(io::Error::other)?,
+    )?;
+    fs::create_dir_all(&no_scripts)?;
+
+    let log = File::create(log_path)?;
+    own_program()?
+        .arg("serve")
+        .arg("--config")
+        .arg(config_path)
+        .env(SCRIPTS_VARIABLE, no_scripts)
+        .stdout(log.try_clone()?)
+        .stderr(log)
+        .spawn()
+}
+
+/// The volume comes last, because a network share may have no sockets, or no private directories. A container with a
+/// read-only root has no `/tmp`.
+fn create_socket_directory(scratch: &Path) -> io::Result<TempDir> {
+    let create_in = |parent: &Path| -> io::Result<TempDir> {
+        let directory = tempfile::Builder::new()
+            .prefix("hyperbytedb-")
+            .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700))
+            .tempdir_in(parent)?;
+        UnixListener::bind(directory.path().join(SOCKET_NAME))?;
+        Ok(directory)
+    };
+
+    create_in(&std::env::temp_dir())
+        .or_else(|_| create_in(Path::new("/dev/shm")))
+        .or_else(|_| create_in(scratch))
+}
