@@ -63,6 +63,8 @@ const EQUIVALENTS: &[(&[Sign], &str, &str)] = &[
     (&[Functions(&["random"])], "`random()`", "`randCanonical()`"),
     (&[Syntax(&["^"])], "`x ^ 2`", "`pow(x, 2)`"),
     (&[Functions(&["any"]), Syntax(&["any ( array ["])], "`x = ANY (ARRAY[1, 2])`", "`x IN (1, 2)`"),
+    (&[Tokens(code::ILLEGAL_TYPE_OF_ARGUMENT, &["is distinct from", "is not distinct from", "< = >"])],
+        "`n IS DISTINCT FROM v` for an integer and a float", "`n::float IS DISTINCT FROM v`"),
     (&[Syntax(&["lateral ("])], "`LATERAL`", "`ASOF JOIN`, or `ORDER BY time DESC LIMIT 1 BY host`"),
     (&[Tokens(code::UNKNOWN_TYPE, &["float8", "int4", "int8", "timestamptz"]), Syntax(&["timestamptz '", "timestamp with time zone"])],
         "`float8`, `int4`, `int8`, `timestamptz`", "`double`, `int`, `bigint`, `timestamp`"),

@@ -45,13 +45,32 @@ pub mod code {
     pub const STD_EXCEPTION: u32 = 1001;
 }
 
-/// Other joins spill to disk by themselves.
-pub const ASOF_MEMORY_ADVICE: &str = "an ASOF JOIN keeps its right side in memory, so select fewer rows of that side in a \
+/// Other joins spill to disk by themselves. The setting names no second algorithm, so a join that it cannot serve is refused
+/// instead of losing a condition.
+const ASOF_MEMORY_ADVICE: &str = "an ASOF JOIN keeps its right side in memory, so select fewer rows of that side in a \
     subquery, or add SETTINGS join_algorithm = 'full_sorting_merge', which is slower but can spill to disk";
 
+const ASOF_ALGORITHM_ADVICE: &str = "if the algorithm was chosen for an ASOF JOIN, move that join into a subquery of its own, \
+    and end only that subquery with SETTINGS join_algorithm = 'full_sorting_merge'";
+
+/// The next step, if an `ASOF JOIN` in the statement's text can have caused the error.
 #[must_use]
-pub fn has_asof_join(text: &str) -> bool {
-    tokenize(text).any(|token| token.is_keyword("asof"))
+pub fn advice_on_asof_join(error: &EngineError, text: &str) -> Option<&'static str> {
+    const ALGORITHM_REFUSALS: [&str; 2] = [
+        "JOIN with mixed conditions supports only hash join",
+        "Can't execute any of specified algorithms",
+    ];
+    if !tokenize(text).any(|token| token.is_keyword("asof")) {
+        return None;
+    }
+
+    if error.code == code::MEMORY_LIMIT_EXCEEDED {
+        return Some(ASOF_MEMORY_ADVICE);
+    }
+    ALGORITHM_REFUSALS
+        .iter()
+        .any(|refusal| error.message.starts_with(refusal))
+        .then_some(ASOF_ALGORITHM_ADVICE)
 }
 
 /// Returns true if a hash join has refused an `ASOF JOIN` that compares only times.

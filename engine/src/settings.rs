@@ -34,7 +34,11 @@ pub const SWAP_JOIN: &str = "query_plan_join_swap_table";
 /// Lists the algorithms for joins. Each join takes the first one that supports it.
 pub const JOIN_ALGORITHM: &str = "join_algorithm";
 
-/// Only the first of these can run an `ASOF JOIN` without an equality. The second serves the joins that the first cannot.
+/// Only a merge join can run an `ASOF JOIN` without an equality. With this value, a join that it cannot run is refused.
+pub const MERGE_JOIN_ONLY: &str = "full_sorting_merge";
+
+/// This value also serves semi joins and correlated subqueries. But an outer or `ASOF` join then loses, without an error,
+/// the conditions that compare its sides and are not its keys.
 pub const MERGE_JOIN_FIRST: &str = "full_sorting_merge,hash";
 
 /// Functions skip the nulls of a block in which at least this share of the rows is null. ClickHouse's default is 1.

@@ -3,6 +3,7 @@
 //! The rules work on tokens, and run only on text that ClickHouse has parsed, so syntax errors keep their positions.
 //! What a rule does not recognize stays as it is. What tokens cannot tell, such as a type, is asked of ClickHouse.
 
+mod asof_keys;
 mod buckets;
 mod casts;
 mod comparisons;
@@ -44,6 +45,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sql_protocol::EngineError;
 use sql_syntax::TokenKind;
 
+pub use self::asof_keys::{AsofRemedy, asof_remedy};
 use self::corrections::{Correction, Rule};
 pub use self::corrections::{Corrections, faulty_corrections};
 pub use self::defaults::implied_settings;

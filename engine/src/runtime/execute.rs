@@ -12,10 +12,11 @@ use hyperbytedb_engine::equivalents::name_equivalents;
 use hyperbytedb_engine::error::{self, code, engine_error, read_only};
 use hyperbytedb_engine::parameters;
 use hyperbytedb_engine::pushdown::{Planner, ScanPlan, table_filters};
-use hyperbytedb_engine::rewrite::{self, Analyzer, Circumstances, Corrections, Rewritten};
+use hyperbytedb_engine::rewrite::{
+    self, Analyzer, AsofRemedy, Circumstances, Corrections, Rewritten,
+};
 use hyperbytedb_engine::settings::{
-    JOIN_ALGORITHM, MERGE_JOIN_FIRST, counts_rows, fixes_join_order, limits_result,
-    prevents_planning,
+    JOIN_ALGORITHM, counts_rows, fixes_join_order, limits_result, prevents_planning,
 };
 use hyperbytedb_engine::statement::{Statement, lists_databases};
 use sql_protocol::{Done, EngineError, Run, Start};
@@ -46,8 +47,20 @@ enum Attempt {
     Misplanned(EngineError, Planning),
     /// One of these corrections may have caused a type error, and no output has been sent.
     TypeError(EngineError, Corrections),
-    /// An `ASOF JOIN` without an equality needs another algorithm, and no output has been sent.
-    NeedsMergeJoin(EngineError),
+    /// An `ASOF JOIN` without an equality needs a key or another algorithm, and no output has been sent.
+    LacksAsofEquality(EngineError),
+}
+
+impl Attempt {
+    /// The number of rows, if this is the last attempt.
+    fn into_result(self) -> Result<u64, EngineError> {
+        match self {
+            Self::Finished { rows } => Ok(rows),
+            Self::Misplanned(error, _)
+            | Self::TypeError(error, _)
+            | Self::LacksAsofEquality(error) => Err(error),
+        }
+    }
 }
 
 /// How much an attempt relies on the statement's plan.
@@ -108,22 +121,27 @@ impl Executor {
     }
 
     fn run_with_corrections(&mut self, run: &Run) -> Result<u64, EngineError> {
-        let mut attempt = self.attempt(run, &Corrections::new())?;
+        let error = match self.attempt_with_corrections(run)? {
+            Attempt::LacksAsofEquality(error) => error,
+            other => return other.into_result(),
+        };
+
+        let remedied = with_asof_remedy(run).ok_or(error)?;
+        self.attempt_with_corrections(&remedied)
+            .and_then(Attempt::into_result)
+            .map_err(|error| error::quote_original(error, &run.text))
+    }
+
+    fn attempt_with_corrections(&mut self, run: &Run) -> Result<Attempt, EngineError> {
+        let attempt = self.attempt(run, &Corrections::new())?;
         if let Attempt::TypeError(_, made) = &attempt
             && let Some(faulty) =
                 rewrite::faulty_corrections(made, |dropped| self.rehearse(run, dropped).err())
         {
-            attempt = self.attempt(run, &faulty)?;
+            return self.attempt(run, &faulty);
         }
 
-        match attempt {
-            Attempt::Finished { rows } => Ok(rows),
-            Attempt::NeedsMergeJoin(error) => {
-                let merging = with_merge_joins(run).ok_or(error)?;
-                self.run_with_corrections(&merging)
-            }
-            Attempt::Misplanned(error, _) | Attempt::TypeError(error, _) => Err(error),
-        }
+        Ok(attempt)
     }
 
     fn attempt(&mut self, run: &Run, dropped: &Corrections) -> Result<Attempt, EngineError> {
@@ -277,7 +295,7 @@ impl Executor {
             Err(error) => error,
         };
         if bytes == 0 && error::lacks_asof_equality(&error) {
-            Ok(Attempt::NeedsMergeJoin(error))
+            Ok(Attempt::LacksAsofEquality(error))
         } else if bytes == 0 && error.code == code::THERE_IS_NO_COLUMN && !planned_tables.is_empty()
         {
             Ok(Attempt::Misplanned(error, Planning::Off))
@@ -460,13 +478,16 @@ impl Executor {
 
     /// Removes what the user did not write, and adds the next step.
     fn reword(&self, error: EngineError, run: &Run) -> EngineError {
-        let EngineError { code, mut message } = error::explain_cause(error, &self.start);
+        let explained = error::explain_cause(error, &self.start);
+        let asof_advice = error::advice_on_asof_join(&explained, &run.text);
+
+        let EngineError { code, mut message } = explained;
         message = message.replace(&format!(" {}", output::clause(&run.format)), "");
         if let Ok(directory) = std::env::current_dir() {
             message = message.replace(&format!("{}/", directory.display()), "");
         }
-        if code == code::MEMORY_LIMIT_EXCEEDED && error::has_asof_join(&run.text) {
-            message = format!("{message}; {}", error::ASOF_MEMORY_ADVICE);
+        if let Some(advice) = asof_advice {
+            message = format!("{message}; {advice}");
         }
         if code == code::UNKNOWN_TABLE && run.database.is_empty() {
             message = message.replace(&format!("{FALLBACK_DATABASE}."), "");
@@ -476,18 +497,23 @@ impl Executor {
     }
 }
 
-/// The same request with an algorithm for joins that needs no equality; `None` if it already names an algorithm.
-fn with_merge_joins(run: &Run) -> Option<Run> {
+/// The same request in a form that runs an `ASOF JOIN` without an equality; `None` if the user has chosen an algorithm.
+fn with_asof_remedy(run: &Run) -> Option<Run> {
     let statement = Statement::parse(run).ok()?;
     if statement.setting_names().any(|name| name == JOIN_ALGORITHM) {
         return None;
     }
 
-    let mut merging = run.clone();
-    merging
-        .settings
-        .insert(JOIN_ALGORITHM.into(), MERGE_JOIN_FIRST.into());
-    Some(merging)
+    let mut remedied = run.clone();
+    match rewrite::asof_remedy(&run.text) {
+        AsofRemedy::ConstantKeys(text) => remedied.text = text,
+        AsofRemedy::Algorithms(algorithms) => {
+            remedied
+                .settings
+                .insert(JOIN_ALGORITHM.into(), algorithms.into());
+        }
+    }
+    Some(remedied)
 }
 
 fn current_database(run: &Run) -> &str {

@@ -249,7 +249,7 @@ fn range_frame_leaves_out_the_rows_whose_key_is_null_or_is_refused(databases: &D
 
 /// A form of PostgreSQL as DuckDB writes it, and its equivalent in the manual.
 #[rustfmt::skip]
-const EQUIVALENTS: [(&str, &str); 16] = [
+const EQUIVALENTS: [(&str, &str); 17] = [
     ("percentile_cont(0.9) WITHIN GROUP (ORDER BY v)", "quantileExactInclusive(0.9)(v)"),
     ("string_agg(host, ',' ORDER BY time)", "arrayStringConcat(arrayMap(p -> p.2, arraySort(groupArray((time, host)))), ',')"),
     ("arg_max(v, time)", "argMax(v, time)"),
@@ -265,6 +265,7 @@ const EQUIVALENTS: [(&str, &str); 16] = [
     ("count(*) FILTER (WHERE city ~ 'Z.*')", "count(*) FILTER (WHERE match(city, 'Z.*'))"),
     ("sum(id ^ 2)", "sum(pow(id, 2))"),
     ("count(*) FILTER (WHERE id = ANY (ARRAY[1, 2]))", "count(*) FILTER (WHERE id IN (1, 2))"),
+    ("count(*) FILTER (WHERE id IS DISTINCT FROM v)", "count(*) FILTER (WHERE id::float IS DISTINCT FROM v)"),
     ("sum(bytes::float8)", "sum(bytes::double)"),
 ];
 
@@ -304,6 +305,8 @@ fn error_for_a_form_of_another_dialect_names_its_equivalent(databases: &Database
         ("time + id * INTERVAL '1 hour' FROM m", "toIntervalHour(n)"),
         ("id = ANY (ARRAY[1, 2]) FROM m", "IN (1, 2)"),
         ("v::float8 FROM m", "write double"),
+        ("id IS DISTINCT FROM v FROM m", "n::float IS DISTINCT"),
+        ("id IS NOT DISTINCT FROM v FROM m", "n::float IS DISTINCT"),
     ] {
         let error = databases.sql.error(&format!("SELECT {rest}"), 400);
         assert!(
