@@ -4,7 +4,7 @@ mod hundred_days;
 
 use std::time::SystemTime;
 
-use process_tests::{Client, Sandbox, wait};
+use process_tests::{Client, Sandbox, advice, wait};
 use serde_json::{Value, json};
 
 use super::{DAY_NS, HOUR_NS, MONDAY, TIMEOUT, values, write};
@@ -112,11 +112,8 @@ fn totals_keep_one_type_if_the_meter_changes_from_integers_to_floats() {
     );
 }
 
-#[test]
-fn query_takes_over_the_integers_that_a_client_has_stored_and_loses_no_later_fraction() {
-    let sandbox = sandbox();
-    let node = sandbox.start();
-    let client = node.client();
+/// Stores Monday's total as an integer, as a nightly job does, and lets a continuous query take the target over.
+fn take_over_integer_totals(client: &Client) {
     create_database(client, "INF");
     write(client, &[("m v=10i", 1), ("m v=13i", 2)]);
     let totals = "SELECT increase(v) INTO archive.used FROM m";
@@ -125,7 +122,6 @@ fn query_takes_over_the_integers_that_a_client_has_stored_and_loses_no_later_fra
         &format!("{totals} WHERE time >= {MONDAY} AND time < {MONDAY} + 1d GROUP BY time(1d)"),
     );
     write(client, &[("m v=15i", 3)]);
-    let stored_types = || client.rows("db", "SHOW FIELD KEYS FROM archive.used");
 
     let create =
         format!("CREATE CONTINUOUS QUERY q ON db BACKFILL BEGIN {totals} GROUP BY time(1d) END");
@@ -134,18 +130,62 @@ fn query_takes_over_the_integers_that_a_client_has_stored_and_loses_no_later_fra
         [(json!("finished"), Value::Null)]
     );
     assert_eq!(values(client, "SELECT * FROM archive.used"), json!([[5]]));
-    assert_eq!(json!(stored_types()), json!([["increase", "integer"]]));
+}
 
-    write(client, &[("m v=19.5", 30)]);
+/// The fields of the totals in an export, which shows the type of each.
+fn exported_totals(client: &Client) -> Vec<String> {
+    let export = client.get("/api/v1/export?db=db&rp=archive").text();
+    export
+        .lines()
+        .filter_map(|line| line.strip_prefix("used ")?.split(' ').next())
+        .map(String::from)
+        .collect()
+}
+
+#[test]
+fn query_stores_integers_only_in_the_shard_group_in_which_a_client_has_stored_some() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    take_over_integer_totals(client);
+
+    let next_monday = 7 * 24;
+    write(client, &[("m v=17", 30), ("m v=20", next_monday + 1)]);
     let outcomes = backfill(client, "BACKFILL CONTINUOUS QUERY q ON db");
     assert_eq!(outcomes, [(json!("finished"), Value::Null)]);
     assert_eq!(
-        values(client, "SELECT * FROM archive.used"),
-        json!([[5], [4.5]])
+        exported_totals(client),
+        ["increase=5i", "increase=2i", "increase=3"]
     );
+
+    write(client, &[("m v=24.5", next_monday + 30)]);
+    let outcomes = backfill(client, "BACKFILL CONTINUOUS QUERY q ON db");
+    assert_eq!(outcomes, [(json!("finished"), Value::Null)]);
+    assert_eq!(exported_totals(client)[2..], ["increase=3", "increase=4.5"]);
+}
+
+#[test]
+fn fraction_in_a_shard_group_of_integer_totals_is_stored_after_the_advised_change_of_type() {
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    take_over_integer_totals(client);
+    write(client, &[("m v=19.5", 30), ("m v=21.5", 54)]);
+
+    let outcomes = backfill(client, "BACKFILL CONTINUOUS QUERY q ON db");
+
+    let [(state, Value::String(warning))] = &outcomes[..] else {
+        panic!("{outcomes:?}");
+    };
+    assert_eq!(state, "incomplete");
+    assert_eq!(exported_totals(client), ["increase=5i", "increase=2i"]);
+
+    let _changed = client.query("", advice::find(warning, "ALTER MEASUREMENT"));
+    let outcomes = backfill(client, "BACKFILL CONTINUOUS QUERY q ON db");
+    assert_eq!(outcomes, [(json!("finished"), Value::Null)]);
     assert_eq!(
-        values(client, "SELECT sum(increase) FROM archive.used"),
-        json!([[9.5]])
+        exported_totals(client),
+        ["increase=5", "increase=4.5", "increase=2"]
     );
 }
 

@@ -157,4 +157,4 @@ pub use table::schema::Schema;
 pub use wal::{WalGap, WalPosition, WalWatermark, Watermark, WriteOrigin};
 pub use write::group_commit::WriteReport;
 pub use write::target::{FloatFields, MigratedWrite, OldNamePolicy, ReservedWrite};
-pub use write::validate::{DropCause, RejectedPoints, RejectionKind};
+pub use write::validate::{DropCause, RejectedPoints, RejectionKind, TypeConflict};

@@ -6,6 +6,7 @@ pub(crate) mod dropped_fields;
 pub(crate) mod group_commit;
 mod later_deletes;
 mod limits;
+mod narrow;
 pub(crate) mod prepare;
 pub(crate) mod target;
 mod type_conflicts;

@@ -20,7 +20,7 @@ use query::output::{SeriesChunk, SeriesKey, StatementOutput};
 use query::slices::{SliceLimit, Sliceable};
 use tokio::runtime::Handle;
 
-use self::integer_totals::adopt_integer_types;
+use self::integer_totals::advice_on_fractions;
 use self::pending::PendingPoints;
 use self::rows::ResultPoints;
 use super::service::QueryService;
@@ -70,6 +70,8 @@ pub struct IntoWriter<'a> {
     written: usize,
     /// The first error that rejected points. It also counts the points that later batches have lost in the same way.
     rejection: Option<WriteError>,
+    /// What the owner can do about rejected totals.
+    advice: Option<String>,
 }
 
 impl<'a> IntoWriter<'a> {
@@ -83,6 +85,7 @@ impl<'a> IntoWriter<'a> {
             pending: PendingPoints::default(),
             written: 0,
             rejection: None,
+            advice: None,
         }
     }
 
@@ -111,8 +114,8 @@ impl<'a> IntoWriter<'a> {
         self.destination.get_or_insert_with(|| {
             let pin = service.engine.with_schema(|schema| schema.pin(database));
             let mut destination = WriteDestination::pinned(pin, target.retention_policy.clone());
-            // A total with a fraction must not be lost because the earlier totals are integers.
-            destination.options.floats_join_integers = stores_totals;
+            // Totals are floats, but a client may have stored the earlier ones of their shard group as integers.
+            destination.options.narrow_whole_floats = stores_totals;
             destination
         });
         let target_group_ns = service.engine.with_schema(|schema| {
@@ -189,7 +192,7 @@ impl<'a> IntoWriter<'a> {
     }
 
     fn write(&mut self) -> Result<(), QueryError> {
-        let mut batch = std::mem::take(&mut self.pending).into_batch();
+        let batch = std::mem::take(&mut self.pending).into_batch();
         let rows = batch.rows();
         if rows == 0 {
             return Ok(());
@@ -197,12 +200,6 @@ impl<'a> IntoWriter<'a> {
         let Some(destination) = self.destination.clone() else {
             return Ok(());
         };
-        if destination.options.floats_join_integers {
-            self.service.engine.with_schema(|schema| {
-                let policy = destination.policy.as_deref();
-                adopt_integer_types(&mut batch, schema, &destination.database, policy);
-            });
-        }
 
         // The permit was already checked against the pinned database.
         let write = self
@@ -218,6 +215,13 @@ impl<'a> IntoWriter<'a> {
     }
 
     fn add_rejection(&mut self, rejection: WriteError) {
+        if let Some(destination) = &self.destination
+            && destination.options.narrow_whole_floats
+            && self.advice.is_none()
+        {
+            self.advice = advice_on_fractions(&rejection, &destination.database);
+        }
+
         match (&mut self.rejection, rejection) {
             (None, first) => self.rejection = Some(first),
             (
@@ -238,9 +242,13 @@ impl<'a> IntoWriter<'a> {
     /// When the target cannot be written, or some points were refused.
     pub fn finish(mut self) -> Result<usize, QueryError> {
         self.write()?;
-        match self.rejection {
-            Some(rejection) => Err(query_error(rejection)),
-            None => Ok(self.written),
+
+        match (self.rejection, self.advice) {
+            (Some(rejection), Some(advice)) => {
+                Err(QueryError::WriteRejected(format!("{rejection}; {advice}")))
+            }
+            (Some(rejection), None) => Err(query_error(rejection)),
+            (None, _) => Ok(self.written),
         }
     }
 }

@@ -41,8 +41,8 @@ pub struct WriteOptions {
     pub old_names: OldNamePolicy,
     /// Stores integers as floats in float fields, regardless of the configuration.
     pub widen_integers: bool,
-    /// Stores floats although their shard group has only integers of the field, which is then read as floats.
-    pub floats_join_integers: bool,
+    /// Stores floats without a fraction as integers, in the shard groups that have only integers of the field.
+    pub narrow_whole_floats: bool,
     /// The fields that may get floats in other batches of the same write. They count as float fields already, so that
     /// whether an integer is widened does not depend on where a batch ends.
     pub expected_floats: Option<Arc<FloatFields>>,
@@ -136,7 +136,7 @@ impl Engine {
             target.use_reserved_version(reserved)?;
         }
         target.widen_integers |= options.widen_integers;
-        target.floats_join_integers = options.floats_join_integers;
+        target.narrow_whole_floats = options.narrow_whole_floats;
         target.expected_floats = options.expected_floats;
         if options.ignores_write_window {
             target.policy.past_limit_ns = 0;

@@ -3,7 +3,7 @@
 //! **Only values have a type. A point is refused only if its shard group has values of the field, and none of its type.**
 //! So a column without values refuses nothing, a refused point sets no type, and a group with several types takes each
 //! of them. A declared type comes before this rule, and `widen_integers` lets integers pass as floats. The totals of a
-//! continuous query are the other exception: their floats may join integers.
+//! continuous query are the other exception: those without a fraction pass as integers.
 //!
 //! Until the first values of a group are visible, a [`TypeClaim`] stands for them. A write whose fields have never had
 //! another type is not checked and claims nothing. If it races with another type, the group has both, as it may after a
@@ -11,12 +11,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use points::{FieldColumn, FieldType, Table as PointTable, TimeSpan};
+use points::{FieldColumn, FieldType, Table as PointTable, TimeSpan, Values};
 
 use crate::catalog::database::shard_group;
 use crate::state::{ClaimedTypes, TableClaims, TypeClaim};
 use crate::table::TableInner;
-use crate::write::validate::{RejectedPoints, RejectionKind, retain_rows, values_type};
+use crate::write::narrow::{can_narrow, narrow};
+use crate::write::validate::{RejectedPoints, TypeConflict, retain_rows, values_type};
 use crate::write::widen::widen;
 
 /// The rules for values whose type differs from the existing type of their field.
@@ -26,8 +27,8 @@ pub(super) struct TypeRules<'a> {
     pub shard_duration_ns: i64,
     /// Whether to store integers as floats if the field already has float values.
     pub widen_integers: bool,
-    /// Whether to store floats although their shard group has only integers of the field.
-    pub floats_join_integers: bool,
+    /// Whether to store floats without a fraction as integers, if their shard group has only integers of the field.
+    pub narrow_whole_floats: bool,
     /// The fields that get floats in other batches of the same write.
     pub expected_floats: Option<&'a BTreeSet<String>>,
 }
@@ -185,7 +186,8 @@ impl GroupTypes {
 struct AcceptedValue {
     /// The index in [`TypeCheck::fields`].
     field: usize,
-    is_widened: bool,
+    /// The type in which it is stored, if that is not its own.
+    converted_to: Option<FieldType>,
     /// Whether it has set [`GroupTypes::own`].
     is_first: bool,
 }
@@ -204,21 +206,21 @@ impl TypeRules<'_> {
             .is_some_and(|fields| fields.contains(field))
     }
 
-    /// The type in which a value is stored beside values of the `existing` types, which are sorted. The error is the
+    /// The type in which the value in `row` is stored beside values of the `existing` types, which are sorted. The error is the
     /// type with which it conflicts.
     fn stored_type(
         self,
-        incoming: FieldType,
+        values: &Values,
+        row: usize,
         existing: &[FieldType],
         has_floats: bool,
     ) -> Result<FieldType, FieldType> {
+        let incoming = values_type(values);
         let widens_to = |target| self.widen_integers && is_widening(incoming, target);
         match existing.first() {
             None if has_floats && widens_to(FieldType::Float) => Ok(FieldType::Float),
             Some(&first) if widens_to(first) => Ok(first),
-            Some(&first) if self.floats_join_integers && is_widening(first, incoming) => {
-                Ok(incoming)
-            }
+            Some(&first) if self.narrow_whole_floats && can_narrow(values, row, first) => Ok(first),
             Some(&first) if !existing.contains(&incoming) => Err(first),
             _ => Ok(incoming),
         }
@@ -226,11 +228,11 @@ impl TypeRules<'_> {
 }
 
 impl TypeCheck<'_> {
-    /// Removes the rows that have a conflict, and widens the integers of the others where that is due.
+    /// Removes the rows that have a conflict, and converts the numbers of the others where that is due.
     fn check_table(&mut self, table: &mut PointTable, rejected: &mut RejectedPoints) {
         let columns = self.checked_columns(table);
         let mut keep = vec![true; table.times.len()];
-        let mut widened_rows: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+        let mut converted_rows: BTreeMap<(usize, FieldType), Vec<usize>> = BTreeMap::new();
         let mut accepted = Vec::new();
 
         for (row, time) in table.times.iter().enumerate() {
@@ -240,7 +242,7 @@ impl TypeCheck<'_> {
                 .iter()
                 .filter(|(_, column)| column.present.as_ref().is_none_or(|present| present[row]))
                 .try_for_each(|(field, column)| {
-                    self.check_value(*field, values_type(&column.values), group)
+                    self.check_value(*field, &column.values, row, group)
                         .map(|value| accepted.push(value))
                 });
 
@@ -248,17 +250,24 @@ impl TypeCheck<'_> {
                 keep[row] = false;
                 self.inner.early_purges.record_refused_type();
                 self.take_back(&accepted, group);
-                let reason = || self.describe(&conflict, &table.measurement);
-                rejected.add(RejectionKind::TypeConflict, reason, 1);
+                rejected.add_type_conflict(|| self.describe(&conflict, &table.measurement));
                 continue;
             }
-            for value in accepted.iter().filter(|value| value.is_widened) {
-                widened_rows.entry(value.field).or_default().push(row);
+            for value in &accepted {
+                if let Some(target) = value.converted_to {
+                    let rows = converted_rows.entry((value.field, target)).or_default();
+                    rows.push(row);
+                }
             }
         }
 
-        for (field, rows) in widened_rows {
-            widen(table, &self.fields[field].name, &rows);
+        for ((field, target), rows) in converted_rows {
+            let name = &self.fields[field].name;
+            if target == FieldType::Float {
+                widen(table, name, &rows);
+            } else {
+                narrow(table, name, target, &rows);
+            }
         }
         retain_rows(table, &keep);
     }
@@ -281,7 +290,8 @@ impl TypeCheck<'_> {
     fn check_value(
         &mut self,
         index: usize,
-        incoming: FieldType,
+        values: &Values,
+        row: usize,
         group: TimeSpan,
     ) -> Result<AcceptedValue, Conflict> {
         let field = &mut self.fields[index];
@@ -302,13 +312,10 @@ impl TypeCheck<'_> {
             }
         });
 
-        // A declared type would cut the fraction off.
-        let rules = TypeRules {
-            floats_join_integers: self.rules.floats_join_integers && field.declared.is_none(),
-            ..self.rules
-        };
-        let stored_type = rules
-            .stored_type(incoming, types.existing(), field.has_floats)
+        let incoming = values_type(values);
+        let stored_type = self
+            .rules
+            .stored_type(values, row, types.existing(), field.has_floats)
             .map_err(|existing| Conflict {
                 field: index,
                 incoming,
@@ -319,7 +326,7 @@ impl TypeCheck<'_> {
         let is_first = types.stored.is_empty() && types.own.replace(stored_type).is_none();
         Ok(AcceptedValue {
             field: index,
-            is_widened: stored_type != incoming,
+            converted_to: (stored_type != incoming).then_some(stored_type),
             is_first,
         })
     }
@@ -333,12 +340,13 @@ impl TypeCheck<'_> {
         }
     }
 
-    /// InfluxDB's message.
-    fn describe(&self, conflict: &Conflict, measurement: &str) -> String {
-        format!(
-            "field type conflict: input field \"{}\" on measurement \"{measurement}\" is type {}, already exists as type {}",
-            self.fields[conflict.field].name, conflict.incoming, conflict.existing
-        )
+    fn describe(&self, conflict: &Conflict, measurement: &str) -> TypeConflict {
+        TypeConflict {
+            measurement: measurement.to_string(),
+            field: self.fields[conflict.field].name.clone(),
+            incoming: conflict.incoming,
+            existing: conflict.existing,
+        }
     }
 
     fn into_claim(self) -> Option<TypeClaim> {

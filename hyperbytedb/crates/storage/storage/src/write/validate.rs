@@ -1,5 +1,7 @@
 //! Rejects the points of a write that are too old or too new, and removes rejected points from their batch.
 
+use std::fmt;
+
 use points::duration::format_go_duration;
 use points::{Batch, FieldType, Strings, Table as PointTable, TimeSpan, Values};
 
@@ -26,6 +28,28 @@ pub struct DropCause {
     pub kind: RejectionKind,
     pub reason: String,
     pub points: usize,
+    /// The facts behind `reason`, for [`RejectionKind::TypeConflict`].
+    pub conflict: Option<TypeConflict>,
+}
+
+/// A value whose type its field does not accept at that time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TypeConflict {
+    pub measurement: String,
+    pub field: String,
+    pub incoming: FieldType,
+    pub existing: FieldType,
+}
+
+/// InfluxDB's message.
+impl fmt::Display for TypeConflict {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            formatter,
+            "field type conflict: input field \"{}\" on measurement \"{}\" is type {}, already exists as type {}",
+            self.field, self.measurement, self.incoming, self.existing
+        )
+    }
 }
 
 /// The reasons why some points of a write were not stored.
@@ -67,6 +91,7 @@ impl RejectedPoints {
                 kind: RejectionKind::Expired,
                 reason: EXPIRED_REASON.to_string(),
                 points: self.expired,
+                conflict: None,
             });
         }
         causes
@@ -77,6 +102,24 @@ impl RejectedPoints {
         kind: RejectionKind,
         reason: impl FnOnce() -> String,
         points: usize,
+    ) {
+        self.add_cause(kind, points, || (reason(), None));
+    }
+
+    /// Counts one point.
+    pub(crate) fn add_type_conflict(&mut self, conflict: impl FnOnce() -> TypeConflict) {
+        self.add_cause(RejectionKind::TypeConflict, 1, || {
+            let conflict = conflict();
+            (conflict.to_string(), Some(conflict))
+        });
+    }
+
+    /// `describe` is called only for the first rejection of a kind.
+    fn add_cause(
+        &mut self,
+        kind: RejectionKind,
+        points: usize,
+        describe: impl FnOnce() -> (String, Option<TypeConflict>),
     ) {
         if points == 0 {
             return;
@@ -89,7 +132,7 @@ impl RejectedPoints {
             return;
         }
 
-        let reason = reason();
+        let (reason, conflict) = describe();
         if causes.is_empty() {
             self.reason.clone_from(&reason);
         }
@@ -97,6 +140,7 @@ impl RejectedPoints {
             kind,
             reason,
             points,
+            conflict,
         });
     }
 }

@@ -1,66 +1,29 @@
-//! Lets a continuous query take over the totals that a client has stored as integers.
+//! The advice for a continuous query whose totals do not fit the integers that its target has in their shard group.
 //!
-//! The query computes the totals of a meter as floats, whatever the meter writes, and a target of integers would refuse them.
+//! Floats beside those integers would read correctly, but an import, a roll-up and a subscriber would each reject one of
+//! the two types. So a total with a fraction is rejected there, until the owner declares the field a float.
 
-use points::{Batch, FieldColumn, FieldType, Values};
-use storage::{FieldSelection, Schema, TableName};
+use influxql::quote_ident;
+use points::FieldType;
 
-/// Up to this magnitude, a float without a fraction stands for exactly one integer.
-const MAX_EXACT: f64 = (1_u64 << 53) as f64;
+use crate::write::WriteError;
 
-/// Gives each column of floats the type of its field in the target, if that field has only integers and no fraction is lost.
-pub fn adopt_integer_types(
-    batch: &mut Batch,
-    schema: &Schema,
-    database: &str,
-    policy: Option<&str>,
-) {
-    // The write reports a missing target.
-    let Ok(policy) = schema
-        .database(database)
-        .and_then(|database| database.policy(policy))
-    else {
-        return;
-    };
-
-    for table in &mut batch.tables {
-        let name = TableName {
-            database: database.to_string(),
-            policy: policy.name.clone(),
-            measurement: table.measurement.clone(),
-        };
-        let Some(target) = schema.table(&name) else {
-            continue;
-        };
-
-        for (name, stored_type) in target.selected_fields(FieldSelection::All) {
-            let mut namesakes = table.fields.iter_mut().filter(|field| field.name == name);
-            if let (Some(field), None) = (namesakes.next(), namesakes.next())
-                && let Some(integers) = to_integers(field, stored_type)
-            {
-                field.values = integers;
-            }
-        }
-    }
-}
-
-fn to_integers(field: &FieldColumn, target: FieldType) -> Option<Values> {
-    let Values::Float(floats) = &field.values else {
+/// Returns the advice if the write has rejected a float because its field has integers.
+pub fn advice_on_fractions(rejection: &WriteError, database: &str) -> Option<String> {
+    let WriteError::Partial { causes, .. } = rejection else {
         return None;
     };
-    let are_whole_from = |least: f64| {
-        floats.iter().enumerate().all(|(row, value)| {
-            !field.is_present(row) || value.fract() == 0.0 && (least..=MAX_EXACT).contains(value)
-        })
-    };
+    let conflict = causes.iter().find_map(|cause| cause.conflict.as_ref())?;
+    let is_fraction = conflict.incoming == FieldType::Float
+        && matches!(conflict.existing, FieldType::Integer | FieldType::Unsigned);
 
-    match target {
-        FieldType::Integer if are_whole_from(-MAX_EXACT) => Some(Values::Integer(
-            floats.iter().map(|value| *value as i64).collect(),
-        )),
-        FieldType::Unsigned if are_whole_from(0.0) => Some(Values::Unsigned(
-            floats.iter().map(|value| *value as u64).collect(),
-        )),
-        _ => None,
-    }
+    is_fraction.then(|| {
+        format!(
+            "to store the totals that have a fraction, run `ALTER MEASUREMENT {} ON {} ALTER FIELD {} TYPE float`, and then \
+             backfill the query. That field then refuses integers in all retention policies",
+            quote_ident(&conflict.measurement),
+            quote_ident(database),
+            quote_ident(&conflict.field)
+        )
+    })
 }
