@@ -233,7 +233,11 @@ fn address_in_the_configuration_file_is_followed_unless_the_node_had_data_before
 fn flags_take_effect_or_repeat_a_default_and_tls_is_never_ignored() {
     let files = V2Files::new();
     let bolt = format!("--bolt-path={}/influxd.bolt", files.path().display());
-    let sandbox = sandbox_with_env(&["HYPERBYTEDB__SERVER__PORT=0"]);
+    // The machine that runs the tests may have an influxdb.conf.
+    let sandbox = sandbox_with_env(&[
+        "HYPERBYTEDB__SERVER__PORT=0",
+        "INFLUXDB_CONFIG_PATH=/dev/null",
+    ]);
     let defaults = [
         "--log-level",
         "info",

@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use process_tests::manual::{IsolatedShell, assert_output_matches};
 use process_tests::{Sandbox, tools};
 
 use super::{sandbox_with_conf, sandbox_with_env};
@@ -175,4 +176,29 @@ fn harmless_setting_without_effect_causes_a_warning() {
     assert_eq!(check(), "the configuration is valid\n");
     sandbox.write_config();
     assert!(check().contains("--config node.toml"));
+}
+
+#[test]
+fn influxd_without_a_named_file_reads_the_one_in_influxdbs_usual_places_in_namespace() {
+    let output = IsolatedShell::create().run(
+        r#"export HOME=$PWD
+        mkdir -p etc/influxdb .influxdb
+        printf '[http]\nauth-enabled = true\n' >etc/influxdb/influxdb.conf
+        with_etc() { unshare --mount sh -ec 'mount --bind etc /etc; exec "$@"' sh hyperbytedb "$@"; }
+        auth() { with_etc "$@" | grep -A 1 '^.auth.$' | tail -n 1; }
+
+        with_etc influxd >node.log 2>&1 &
+        until hyperbytedb health --ready >/dev/null 2>&1; do kill -0 $!; sleep 0.05; done
+        hyperbytedb query 'CREATE DATABASE d' >/dev/null 2>&1 || echo refused
+
+        echo "usual: $(auth influxd config)"
+        echo "no file: $(auth influxd config -config /dev/null)"
+        echo "other command: $(auth config show)"
+        touch .influxdb/influxdb.conf
+        echo "home first: $(auth influxd config)""#,
+    );
+
+    let expected = "refused\nusual: enabled = true\nno file: enabled = false\nother command: enabled = false\n\
+                    home first: enabled = false";
+    assert_output_matches(&output, expected);
 }

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use proto::config::{KeySpellings, UnreadSetting, describe_toml_error};
 use toml::{Table, Value};
@@ -24,8 +24,8 @@ use super::repeated::instance_path;
 use super::sources::Settings;
 use super::variables::{InfluxDbVariables, PREFIX};
 
-/// The variable that names InfluxDB's configuration file. Our image sets it to [`IMAGE_CONFIG_PATH`]. That path is
-/// never read by default, because outside a container it belongs to an InfluxDB on the same machine.
+/// The variable that names InfluxDB's configuration file. Our image sets it to [`IMAGE_CONFIG_PATH`]. Elsewhere, only
+/// `influxd` reads that path by default, because it may belong to an InfluxDB on the same machine.
 pub const CONFIG_PATH_VARIABLE: &str = "INFLUXDB_CONFIG_PATH";
 /// The configuration file of InfluxDB's image. It exists in our image only if it is mounted.
 const IMAGE_CONFIG_PATH: &str = "/etc/influxdb/influxdb.conf";
@@ -42,6 +42,15 @@ const V3_VARIABLES: [(&str, &str); 2] = [
     ("INFLUXDB3_ADMIN_TOKEN", AUTH_ADVICE),
     ("INFLUXDB3_TLS_", TLS_ADVICE),
 ];
+
+/// The file that InfluxDB 1.x reads if neither a flag nor a variable names one. `home` is the value of its `HOME`.
+#[must_use]
+pub fn find_usual_influxdb_file(home: Option<&Path>) -> Option<PathBuf> {
+    home.map(|home| home.join(".influxdb/influxdb.conf"))
+        .into_iter()
+        .chain([IMAGE_CONFIG_PATH.into()])
+        .find(|path| path.exists())
+}
 
 /// InfluxDB's settings for this process.
 pub struct InfluxDbSettings {

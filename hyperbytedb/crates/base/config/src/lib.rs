@@ -40,6 +40,7 @@ use self::takeover_file::TakeoverFile;
 
 pub use duration::DurationSetting;
 pub use iceberg::Iceberg;
+pub use influxdb::find_usual_influxdb_file;
 pub use keys::{
     Auth, Cardinality, Chdb, Config, Console, ContinuousQueries, Flush, Query, RateLimit, S3,
     Server, Storage, Subscriptions, Wal, Write,

@@ -84,7 +84,8 @@ const RECOVERY_ADVICE: &str = "stop the node and run `hyperbytedb reset-password
 
 const USAGE: &str = "Usage of influxd, as provided by HyperbyteDB:
   influxd [run] [-config FILE] [-pidfile FILE]
-        Run a node. FILE is an influxdb.conf or a node.toml (default: INFLUXDB_CONFIG_PATH).
+        Run a node. FILE is an influxdb.conf or a node.toml (default: INFLUXDB_CONFIG_PATH, or else
+        ~/.influxdb/influxdb.conf or /etc/influxdb/influxdb.conf; /dev/null stands for no file).
         Flags of 2.x are accepted for its paths, its address and TLS, or if they repeat a default.
   influxd init [-config FILE]
         Create the database and users of a new node, run its init scripts, and exit.
@@ -232,6 +233,18 @@ fn use_influxdb_config(path: Option<&Path>) -> Result<(), CommandError> {
     use_variables(&[(CONFIG_PATH_VARIABLE.to_string(), path.into())])
 }
 
+/// Like [`use_influxdb_config`], but falls back on the file that InfluxDB reads if nothing names one. Backups do not,
+/// since that file may be that of another server on this machine.
+fn use_named_or_usual_config(named: Option<&Path>) -> Result<(), CommandError> {
+    let has_variable = env::var_os(CONFIG_PATH_VARIABLE).is_some_and(|path| !path.is_empty());
+    if named.is_some() || has_variable {
+        return use_influxdb_config(named);
+    }
+
+    let home = env::var_os("HOME").map(PathBuf::from);
+    use_influxdb_config(config::find_usual_influxdb_file(home.as_deref()).as_deref())
+}
+
 /// Gives this process the variables that its flags stand for. Returns only if it already has them, or on failure.
 fn use_variables(variables: &[(String, OsString)]) -> Result<(), CommandError> {
     let is_missing =
@@ -249,7 +262,7 @@ fn use_variables(variables: &[(String, OsString)]) -> Result<(), CommandError> {
 }
 
 fn run_node(flags: &GoFlags, serve: impl FnOnce() -> ExitCode) -> Result<ExitCode, CommandError> {
-    use_influxdb_config(flags.get("config").map(Path::new))?;
+    use_named_or_usual_config(flags.get("config").map(Path::new))?;
     let effective = influxdb2::SETTINGS
         .iter()
         .filter(|(.., effect)| *effect == Effect::Read);
@@ -284,20 +297,27 @@ impl Drop for PidFile {
 }
 
 fn print_config(flags: &GoFlags) -> Result<(), CommandError> {
-    let config = load_node_config(flags)?;
+    let files = find_config_files(flags);
+    use_named_or_usual_config(files.influxdb.as_deref())?;
+
+    let config = config::load(files.native.as_deref())?;
     print(&format!("{CONFIG_HEADER}{}", config.to_toml()?));
     Ok(())
 }
 
-/// Loads the configuration that `-config` names, or else that of the node which runs in this container.
-fn load_node_config(flags: &GoFlags) -> Result<Config, CommandError> {
-    let files = match flags.get("config") {
+/// The file that `-config` names, or else those of the node which runs in this container.
+fn find_config_files(flags: &GoFlags) -> ConfigFiles {
+    match flags.get("config") {
         Some(path) => ConfigFiles {
             influxdb: Some(path.into()),
             native: None,
         },
         None => ConfigFiles::from_container_command(),
-    };
+    }
+}
+
+fn load_node_config(flags: &GoFlags) -> Result<Config, CommandError> {
+    let files = find_config_files(flags);
     use_influxdb_config(files.influxdb.as_deref())?;
     Ok(config::load(files.native.as_deref())?)
 }
