@@ -11,6 +11,7 @@ pub struct ImageConfig {
     pub command: Vec<String>,
     /// The working directory.
     pub working_dir: String,
+    pub user: String,
 }
 
 /// Reads a target.
@@ -37,6 +38,7 @@ pub fn read(target: &str) -> ImageConfig {
         let parse_words = || serde_json::from_str(arguments).expect("words as JSON");
         match instruction {
             "WORKDIR" => image.working_dir = arguments.to_string(),
+            "USER" => image.user = arguments.to_string(),
             "ENTRYPOINT" => image.entrypoint = parse_words(),
             "CMD" => image.command = parse_words(),
             "ENV" => {
@@ -54,6 +56,19 @@ pub fn read(target: &str) -> ImageConfig {
 
 #[cfg(test)]
 mod tests {
+    #[test]
+    fn last_stage_which_docker_builds_by_default_is_the_image_without_root() {
+        let text = std::fs::read_to_string(crate::tests_path("../Dockerfile")).unwrap();
+        let last_stage = text
+            .lines()
+            .rfind(|line| line.starts_with("FROM "))
+            .unwrap();
+
+        assert!(last_stage.ends_with(" AS hyperbytedb"), "{last_stage}");
+        assert_eq!(super::read("hyperbytedb").user, "1500:1500");
+        assert_eq!(super::read("drop-in").user, "0:0");
+    }
+
     #[test]
     fn target_inherits_from_base_stage() {
         let image = super::read("hyperbytedb");

@@ -1,7 +1,7 @@
 //! Starts a node with the environment variables and configuration file that InfluxDB's container image uses.
 
 mod influxdb_2;
-mod influxdb_files;
+pub(crate) mod influxdb_files;
 mod scripts;
 mod unread_settings;
 
@@ -10,7 +10,7 @@ use std::fs;
 use process_tests::{Sandbox, tools};
 
 /// A sandbox with these environment variables.
-fn sandbox_with_env(variables: &[&str]) -> Sandbox {
+pub(crate) fn sandbox_with_env(variables: &[&str]) -> Sandbox {
     let mut sandbox = Sandbox::new();
     let words = ["env"].iter().chain(variables);
     sandbox.launcher = words.map(|word| (*word).to_string()).collect();

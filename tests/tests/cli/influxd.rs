@@ -1,6 +1,7 @@
 //! The program under the name `influxd`.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -458,4 +459,21 @@ fn backup_and_restore_use_the_tls_settings_and_administrator_of_the_container() 
     influxdb.back_up(&sandbox.path().join("old"), None);
     let report = tools::run(&mut in_container("influxd restore -portable old"));
     assert!(report.contains("equal"), "{report}");
+}
+
+#[test]
+fn backup_that_may_not_write_names_the_path() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let nightly = sandbox.path().join("nightly");
+    fs::create_dir(&nightly).unwrap();
+    fs::set_permissions(&nightly, fs::Permissions::from_mode(0o555)).unwrap();
+    node.client().run("CREATE DATABASE d");
+
+    // The first file to write is the manifest, and then one with points.
+    for _ in 0..2 {
+        let mut backup = influxd(&sandbox, &node, "backup -portable nightly");
+        assert_failure(&mut backup, 1, "nightly/");
+        node.client().write("d", "m v=1 1");
+    }
 }

@@ -42,6 +42,7 @@ mod round_trip;
 mod skip_missing;
 mod sql;
 mod stored_login;
+mod takeover;
 mod unreadable_files;
 mod waiting;
 mod wrong_server;

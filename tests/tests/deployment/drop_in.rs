@@ -10,6 +10,18 @@ use tempfile::TempDir;
 
 const TIMEOUT: Duration = Duration::from_secs(120);
 
+const DEFAULT_IMAGE: &str = "hyperbytedb";
+const DROP_IN_IMAGE: &str = "hyperbytedb-drop-in";
+
+const OLD_SERVICE: &str = "
+services:
+  influxdb:
+    image: influxdb:1.8
+    container_name: influxdb
+    volumes: [VOLUME]
+";
+const OLD_POINT: &str = "docker exec influxdb influx -database old -execute 'SELECT v FROM m'";
+
 const COMPOSE_FILE: &str = r#"
 services:
   influxdb:
@@ -72,7 +84,7 @@ struct Project<'a> {
 }
 
 impl<'a> Project<'a> {
-    fn new(containers: &'a DockerRunner, compose_file: &str) -> Self {
+    fn new(containers: &'a DockerRunner, compose_file: &str, image: &str) -> Self {
         let directory = TempDir::with_prefix("project").unwrap();
         let project = Self {
             containers,
@@ -80,7 +92,7 @@ impl<'a> Project<'a> {
         };
         project.write(
             "docker-compose.yml",
-            &compose_file.replace("influxdb:1.8", "hyperbytedb"),
+            &compose_file.replace("influxdb:1.8", image),
         );
         project
     }
@@ -128,8 +140,8 @@ fn influx(database: &str, statement: &str) -> String {
     )
 }
 
-fn check_typical_compose_file(containers: &DockerRunner) {
-    let project = Project::new(containers, COMPOSE_FILE);
+fn check_typical_compose_file(containers: &DockerRunner, image: &str) {
+    let project = Project::new(containers, COMPOSE_FILE, image);
     project.write("influxdb.conf", INFLUXDB_CONF);
     project.write(
         "init/1.iql",
@@ -179,9 +191,10 @@ fn check_typical_compose_file(containers: &DockerRunner) {
     project.remove();
 }
 
-/// Mounts that the node cannot use as they are stop it with advice that works.
-fn check_advice_on_mounts(containers: &DockerRunner) {
-    let project = Project::new(containers, "");
+/// The default image explains a bind mount that belongs to root, and both images use a volume that only `influxdb.conf`
+/// names.
+fn check_mounts(containers: &DockerRunner) {
+    let project = Project::new(containers, "", DEFAULT_IMAGE);
     let root_owned =
         project.run_failing("docker run --rm -v $PWD/new:/var/lib/influxdb hyperbytedb");
     assert!(root_owned.contains("user: \"0:0\""), "{root_owned}");
@@ -190,69 +203,97 @@ fn check_advice_on_mounts(containers: &DockerRunner) {
         "influxdb.conf",
         &INFLUXDB_CONF.replace("/var/lib/influxdb", "/data"),
     );
-    let options = "--user 0:0 -v $PWD/new:/data -v $PWD/influxdb.conf:/etc/influxdb/influxdb.conf";
-    let unused = project.run_failing(&format!("docker run --rm {options} hyperbytedb"));
-    project.write(
-        "variables",
-        &indented_lines(&unused, "INFLUXDB_").join("\n"),
-    );
-    project.run(&format!(
-        "docker run -d --name influxdb --env-file variables {options} hyperbytedb"
-    ));
-    project.wait_for(
-        "docker exec influxdb hyperbytedb health",
-        "ready for queries",
-    );
-    project.run("docker rm --force influxdb; ls -d new/meta/CURRENT new/wal/CURRENT new/data");
+    let mounts = "-v $PWD/new:/data -v $PWD/influxdb.conf:/etc/influxdb/influxdb.conf";
+    for image in ["--user 0:0 hyperbytedb", DROP_IN_IMAGE] {
+        project.run(&format!("docker run -d --name influxdb {mounts} {image}"));
+        project.wait_for(
+            "docker exec influxdb hyperbytedb health",
+            "ready for queries",
+        );
+        let entries = project.run("docker rm --force influxdb >/dev/null; ls new");
+        assert_eq!(
+            entries.split_whitespace().collect::<Vec<_>>(),
+            ["data", "meta", "wal"]
+        );
+    }
 }
 
-fn indented_lines<'a>(message: &'a str, prefix: &str) -> Vec<&'a str> {
-    let lines = message.lines().filter_map(|line| line.strip_prefix("    "));
-    lines.filter(|line| line.starts_with(prefix)).collect()
-}
-
-/// The old volume belongs to root, and is partly unreadable for the node.
-fn check_migration_of_old_volume(containers: &DockerRunner) {
+fn influxdb_files() -> TempDir {
     let influxdb = InfluxDb::start();
     influxdb.client().run("CREATE DATABASE old");
     influxdb.client().write("old", "m v=44.5 1");
-    let files = influxdb.stop();
-    let compose_file = "
-services:
-  influxdb:
-    image: influxdb:1.8
-    container_name: influxdb
-    volumes: [./volume:/var/lib/influxdb]
-    env_file: variables
-";
-    let project = Project::new(containers, compose_file);
-    let files = files.path().display();
+    influxdb.stop()
+}
+
+/// The old volume belongs to root, and is partly unreadable for the user of the default image.
+fn check_advice_on_old_volume(containers: &DockerRunner) {
+    let files = influxdb_files();
+    let project = Project::new(
+        containers,
+        &OLD_SERVICE.replace("VOLUME", "./volume:/var/lib/influxdb"),
+        DEFAULT_IMAGE,
+    );
     project.run(&format!(
-        "touch variables; mkdir volume; cp -a {files}/{{meta,data,wal}} volume"
+        "mkdir volume; cp -a {}/{{meta,data,wal}} volume",
+        files.path().display()
     ));
+
     let message = project.run_failing("docker-compose run --rm -T influxdb");
-    let [command] = indented_lines(&message, "docker compose run")[..] else {
-        panic!("{message}");
-    };
-    project.run(
-        &command
-            .replace("docker compose run", "docker-compose run -T")
-            .replace("SERVICE", "influxdb"),
-    );
-    project.write(
-        "variables",
-        &indented_lines(&message, "HYPERBYTEDB__").join("\n"),
-    );
-    project.run("docker-compose up -d");
-    project.wait_for(
-        "docker exec influxdb influx -database old -execute 'SELECT v FROM m'",
-        "44.5",
-    );
+    let command = message
+        .lines()
+        .find_map(|line| line.strip_prefix("    docker compose run"));
+    let command = command.expect(&message).replace("SERVICE", "influxdb");
+    project.run(&format!(
+        "docker-compose run -T {command}; docker-compose up -d"
+    ));
+
+    project.wait_for(OLD_POINT, "44.5");
     project.remove();
 }
 
+/// Follows the manual for a service without a volume. An image that declares one stands for InfluxDB's.
+fn check_takeover_of_anonymous_volume(containers: &DockerRunner) {
+    let files = influxdb_files();
+    let without_volume = OLD_SERVICE.replace("[VOLUME]", "[]");
+    let project = Project::new(containers, &without_volume, "with-volume");
+    project.write(
+        "Dockerfile",
+        "FROM hyperbytedb-base\nCOPY old /var/lib/influxdb\nVOLUME /var/lib/influxdb\nCMD [\"true\"]",
+    );
+    project.run(&format!(
+        "mkdir old; cp -a {}/{{meta,data,wal}} old",
+        files.path().display()
+    ));
+    project.run("docker build --quiet --tag with-volume .; docker-compose up");
+
+    let changed = OLD_SERVICE
+        .replace("VOLUME", "/var/lib/influxdb")
+        .replace("influxdb:1.8", DROP_IN_IMAGE);
+    project.write("docker-compose.yml", &changed);
+    project.run("docker-compose up -d");
+
+    project.wait_for(OLD_POINT, "44.5");
+    let node = project.run("docker exec influxdb sh -c 'id -u; pwd; grep ^Uid /proc/1/status'");
+    assert_eq!(node.trim(), "0\n/\nUid:\t1500\t1500\t1500\t1500");
+    let sql = project.run("docker exec influxdb hyperbytedb sql --db old 'SELECT v * 2 FROM m'");
+    assert!(sql.contains("89"), "{sql}");
+    assert!(
+        !project
+            .run("docker logs influxdb")
+            .contains("not on a volume")
+    );
+    project.remove();
+
+    project.run(&format!("docker run -d --name influxdb {DROP_IN_IMAGE}"));
+    project.wait_for("docker logs influxdb 2>&1", "is not on a volume");
+    project.run("docker rm --force influxdb");
+}
+
 pub fn check_in_place_of_influxdb(containers: &DockerRunner) {
-    check_typical_compose_file(containers);
-    check_advice_on_mounts(containers);
-    check_migration_of_old_volume(containers);
+    for image in [DEFAULT_IMAGE, DROP_IN_IMAGE] {
+        check_typical_compose_file(containers, image);
+    }
+    check_mounts(containers);
+    check_advice_on_old_volume(containers);
+    check_takeover_of_anonymous_volume(containers);
 }

@@ -77,3 +77,23 @@ export const overview_says_that_it_knows_of_no_backup_until_that_is_dismissed = 
     await page.locator('[data-label=Rows]', { hasText: /\d/ }).first().waitFor()
     equal(await notice.count(), 0)
   })
+
+export const overview_shows_the_report_of_a_takeover_until_that_is_dismissed = (browser, node) =>
+  withConsole(browser, node, async (page) => {
+    const report = { summary: 'InfluxDB’s data has arrived with 2 users.', notes: ['task "<b>alarm</b>" is inactive'] }
+    const takeover = { report, warning: 'InfluxDB has run again. Run `mv a b`.' }
+    await page.route('**/api/v1/takeover', (route) => {
+      if (route.request().method() !== 'DELETE') return route.fulfill({ json: takeover })
+      takeover.report = null
+      return route.continue()
+    })
+    await page.reload()
+
+    const notice = page.getByRole('region', { name: 'Takeover' })
+    await notice.getByText(report.notes[0]).waitFor()
+    await assertAccessible(page, 'overview-takeover')
+
+    await notice.getByRole('button', { name: 'Dismiss' }).click()
+    await notice.waitFor({ state: 'detached' })
+    await page.getByRole('region', { name: 'Outdated copy' }).locator('code', { hasText: 'mv a b' }).waitFor()
+  })

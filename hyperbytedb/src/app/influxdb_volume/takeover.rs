@@ -164,8 +164,9 @@ impl Takeover {
                 is_lasting: true,
             });
         }
-        discard_outdated_attempts(&staging, &source.inventory)?;
+        discard_outdated_attempts(&staging)?;
         self.check_space(&staging, source.survey.bytes)?;
+        staging.write_scratch(SOURCE_FILE, &source.inventory)?;
 
         let copy = VolumeCopy {
             source: &source,
@@ -257,7 +258,7 @@ impl Takeover {
 
 /// Starts from nothing if InfluxDB has run since the last attempt. That attempt may have ended its migration before it was
 /// killed, and the users and the points that InfluxDB has removed since would then count as the node's own.
-fn discard_outdated_attempts(staging: &Staging, source: &Inventory) -> Result<(), CopyError> {
+fn discard_outdated_attempts(staging: &Staging) -> Result<(), CopyError> {
     let earlier: Option<Inventory> = staging.read_scratch(SOURCE_FILE);
     if earlier.is_some_and(|earlier| earlier.find_growth().is_some()) {
         tracing::info!(
@@ -265,7 +266,7 @@ fn discard_outdated_attempts(staging: &Staging, source: &Inventory) -> Result<()
         );
         staging.clear()?;
     }
-    staging.write_scratch(SOURCE_FILE, source)
+    Ok(())
 }
 
 /// The path of an error that another user would not have met.

@@ -1,4 +1,4 @@
-//! A new node on a volume that holds the files of a real InfluxDB.
+//! A new node outside our images, beside the files of a real InfluxDB. It never takes over by itself.
 
 use std::fs;
 use std::path::Path;
@@ -8,8 +8,11 @@ use process_tests::{InfluxDb, Sandbox, binary, tools};
 use serde_json::json;
 use tempfile::TempDir;
 
+/// InfluxDB's meta, data and WAL directories in the volume of its image.
+pub(crate) const USUAL_PLACES: [&str; 3] = ["volume/meta", "volume/data", "volume/wal"];
+
 /// The files of an InfluxDB with a user, a continuous query and two points.
-fn influxdb_files() -> TempDir {
+pub(crate) fn influxdb_files() -> TempDir {
     let influxdb = InfluxDb::start();
     influxdb.client().run(
         "CREATE DATABASE d; CREATE USER anna WITH PASSWORD 'old' WITH ALL PRIVILEGES; \
@@ -21,7 +24,12 @@ fn influxdb_files() -> TempDir {
 
 /// A sandbox with our image's directory variables, in which `volume` stands for `/var/lib/influxdb`. InfluxDB's meta,
 /// data and WAL directories are copied to `places`, unless a place is empty.
-fn container(files: &Path, places: [&str; 3], variables: &[&str], conf: &str) -> Sandbox {
+pub(crate) fn container(
+    files: &Path,
+    places: [&str; 3],
+    variables: &[&str],
+    conf: &str,
+) -> Sandbox {
     let mut sandbox = Sandbox::new();
     for (name, place) in ["meta", "data", "wal"].into_iter().zip(places) {
         if !place.is_empty() {
@@ -66,7 +74,7 @@ pub(super) fn quoted_lines<'a>(message: &'a str, prefix: &str) -> Vec<&'a str> {
 }
 
 /// Runs the command in a message in a shell with the container's variables.
-pub(super) fn run_quoted_command(sandbox: &Sandbox, message: &str) -> Command {
+pub(crate) fn run_quoted_command(sandbox: &Sandbox, message: &str) -> Command {
     let [command] = quoted_lines(message, "hyperbytedb ")[..] else {
         panic!("{message}");
     };
@@ -78,13 +86,13 @@ pub(super) fn run_quoted_command(sandbox: &Sandbox, message: &str) -> Command {
     sandbox.command_for(Path::new("sh"), &["-c", &script])
 }
 
-/// The names, modes, sizes and times of all files in some directories.
-fn listing(sandbox: &Sandbox, places: [&str; 3]) -> String {
+/// The names, owners, modes, sizes and times of all files in some directories.
+pub(crate) fn listing(sandbox: &Sandbox, places: [&str; 3]) -> String {
     let mut find = Command::new("find");
     tools::run(
         find.current_dir(sandbox.path())
             .args(places)
-            .args(["-printf", "%p %m %s %T@\n"]),
+            .args(["-printf", "%p %U %m %s %T@\n"]),
     )
 }
 
@@ -98,7 +106,7 @@ fn command_in_the_refusal_migrates_every_layout() {
         "INFLUXDB_DATA_WAL_DIR=c/w",
     ];
     let layouts: [([&str; 3], &[&str], &str); 4] = [
-        (["volume/meta", "volume/data", "volume/wal"], &[], ""),
+        (USUAL_PLACES, &[], ""),
         (["a/m", "it's b/d", "c/w"], &[], in_conf),
         (["a/m", "b/d", "c/w"], &moved, in_conf),
         (["volume/meta", "volume/data", "c/w"], &moved[2..], ""),
@@ -161,7 +169,7 @@ fn volume_with_a_point_in_two_shards_is_migrated_with_force() {
     client.run("ALTER RETENTION POLICY autogen ON d SHARD DURATION 30d");
     client.write("d", &format!("m v=2 0\nm v=3 {day_ns}"));
     let files = influxdb.stop();
-    let places = ["volume/meta", "volume/data", "volume/wal"];
+    let places = USUAL_PLACES;
     let sandbox = container(files.path(), places, &[], "");
     let message = refusal(&sandbox);
     for (flag, is_kept) in [("", false), (" --force", true)] {
@@ -212,7 +220,7 @@ fn node_with_default_directories_refuses_to_start_in_influxdbs_directory() {
 #[test]
 fn influxdb_files_can_be_ignored_unless_they_are_in_the_nodes_directories() {
     let files = influxdb_files();
-    let places = ["volume/meta", "volume/data", "volume/wal"];
+    let places = USUAL_PLACES;
     let mut sandbox = container(
         files.path(),
         places,

@@ -6,6 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use process_tests::cluster::RECOVERY_TIMEOUT;
+use process_tests::http_faults::HttpFaultProxy;
 use process_tests::{Client, Cluster, InfluxDb, Sandbox, binary, tools, wait};
 use serde_json::{Value, json};
 
@@ -417,4 +418,44 @@ fn forced_run_after_the_finish_revives_a_dropped_user_only_from_another_server()
         .migrate_with("run", path_str(other_files.path()), &["--force"])
         .assert(0, "equal");
     assert_eq!(names(client, "SHOW USERS"), json!(["anna"]));
+}
+
+#[test]
+fn finish_says_neither_equal_nor_finished_if_an_unseen_influxdb_changes_its_files() {
+    // The first of these requests is part of the comparison, and the second follows it.
+    for request in ["/api/v1/migration/digests", "/api/v1/migration/complete"] {
+        let files = small_influxdb().stop();
+        let target = TargetNode::start();
+        let segment = files.path().join("wal/d/autogen/1/_00009.wal");
+        let write_segment = move |head: &str, _: &[u8]| {
+            if head.contains(request) {
+                fs::copy(segment.with_file_name("_00001.wal"), &segment).unwrap();
+            }
+            None
+        };
+        let proxy =
+            HttpFaultProxy::with_interceptor(target.node.address(), 0, Box::new(write_segment));
+
+        let arguments = [
+            "migrate",
+            "finish",
+            "--to",
+            &proxy.url(),
+            "--from",
+            path_str(files.path()),
+        ];
+        let output = CommandOutput::from(target.sandbox.command(&arguments).output().unwrap());
+
+        output.assert(3, "_00009.wal has changed during the migration");
+        assert!(!output.text.contains("finished"), "{}", output.text);
+        assert_eq!(
+            output.text.contains("equal"),
+            request.ends_with("complete"),
+            "{}",
+            output.text
+        );
+        target
+            .migrate("finish", path_str(files.path()))
+            .assert(0, "migration finished");
+    }
 }

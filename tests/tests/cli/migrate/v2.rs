@@ -146,6 +146,31 @@ impl V2Files {
         self.put_record("tasksv1", number, task);
     }
 
+    /// Removes the second bucket `sensors`, so that no bucket needs a new name.
+    pub(crate) fn remove_bucket_with_shared_name(&mut self) {
+        self.remove("bucketsv1", 0xb4);
+        self.save();
+    }
+
+    /// Adds a yearly task that posts to the URL which a Flux expression gives.
+    pub(crate) fn add_sender(&mut self, number: u64, name: &str, url: &str, is_active: bool) {
+        let flux = format!(
+            "import \"http\"\nimport \"influxdata/influxdb/secrets\"\noption task = {{name: \"{name}\", every: 52w}}\n\
+             from(bucket: \"sensors\") |> range(start: -1h) |> map(fn: (r) => ({{r with status: http.post(url: {url})}}))"
+        );
+        let task = json!({
+            "name": name, "flux": flux, "every": "52w", "ownerID": id(ADA), "latestCompleted": "2100-01-01T00:00:00Z",
+            "status": if is_active { "active" } else { "inactive" },
+        });
+        self.put_record("tasksv1", number, task);
+        self.save();
+    }
+
+    pub(crate) fn add_secret(&mut self, name: &str, base64: &str) {
+        self.put("secretsv1", &(id(HOME) + name), base64.as_bytes());
+        self.save();
+    }
+
     /// Moves `data` and `wal` to another directory, and returns its path.
     pub(crate) fn move_engine(&self, name: &str) -> PathBuf {
         let engine = self.path().join(name);

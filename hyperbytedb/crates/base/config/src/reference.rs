@@ -54,7 +54,8 @@ Settings come from four sources. Later ones take precedence:
 
 1. the built-in defaults
 2. [InfluxDB's settings](drop-in.md): first the file named by `INFLUXDB_CONFIG_PATH`, then
-   InfluxDB's environment variables, such as `INFLUXDB_HTTP_AUTH_ENABLED=true`
+   InfluxDB's environment variables, such as `INFLUXDB_HTTP_AUTH_ENABLED=true`, and then
+   [the settings that a takeover has written](drop-in.md#the-takeover)
 3. the TOML file given with `--config`
 4. environment variables. Each key has one: `HYPERBYTEDB__`, then the key in capitals with `__` for each dot, as in
    `HYPERBYTEDB__SERVER__BIND_ADDRESS` or `HYPERBYTEDB__STORAGE__S3__BUCKET`

@@ -30,6 +30,7 @@ use self::prune::prune_backups;
 use self::reuse::{check_all_stored, files_to_copy};
 use super::rate_limit::RateLimit;
 use super::store::{FileStore, open_destination, open_store};
+use crate::node_directories::with_path;
 use crate::synced_file::SyncingFile;
 
 /// The timeout for starting a backup. It is long because the node may first have to flush all of its memtables.
@@ -257,6 +258,7 @@ fn download_file(
     let name = encode_parameter(&file.path);
     let path = format!("/api/v1/backup?id={id}&file={name}");
     let request = RepeatableRequest::safe(Method::GET, &path, FILE_TIMEOUT);
+    let name_destination = |error| with_path(destination, &error);
     let out = session.exchange(&request, |session, response| {
         if response.status == 404 {
             return Err(ConnectionError::Rejected(UNKNOWN_BACKUP.to_string()));
@@ -264,18 +266,18 @@ fn download_file(
 
         let body = session.check_status(response)?;
         let copy = SyncingFile::create(destination)
-            .map_err(|error| ConnectionError::Rejected(error.to_string()))?;
+            .map_err(|error| ConnectionError::Rejected(name_destination(error).to_string()))?;
         let mut out = ChecksumWriter::new(copy);
         session.read_body(body, &mut |bytes| {
             rate_limit.wait(bytes.len());
-            out.write_all(bytes)
+            out.write_all(bytes).map_err(name_destination)
         })?;
         Ok(out)
     })?;
 
     let (copy, checksums) = out.finish();
-    copy.finish()?;
-    let length = fs::metadata(destination)?.len();
+    copy.finish().map_err(name_destination)?;
+    let length = fs::metadata(destination).map_err(name_destination)?.len();
     if length != file.bytes {
         let expected = file.bytes;
         return Err(format!(

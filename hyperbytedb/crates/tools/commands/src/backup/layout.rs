@@ -6,6 +6,7 @@ use client::output::CommandError;
 use storage::backup::Manifest;
 use storage::{CatalogId, FileEntry};
 
+use crate::node_directories::with_path;
 use crate::store::FileStore;
 
 const FILES_DIR: &str = "files";
@@ -70,7 +71,8 @@ impl StoredBackup {
 
     pub fn write_manifest(&self, store: &FileStore) -> Result<(), CommandError> {
         store.put(&self.manifest_key(), &mut |path| {
-            std::fs::write(path, self.manifest.encode()?)?;
+            std::fs::write(path, self.manifest.encode()?)
+                .map_err(|error| with_path(path, &error))?;
             Ok(true)
         })
     }
