@@ -13,6 +13,9 @@ use crate::random::SeededRng;
 const STALL_DURATION: Duration = Duration::from_secs(8);
 const MAX_HEAD_BYTES: usize = 64 << 10;
 
+/// The status with which an interceptor answers as a node that lacks a route. Its second line is a header of every node.
+pub const NOT_FOUND_ON_NODE: &str = "404 Not Found\r\nX-Influxdb-Build: OSS";
+
 /// The fault to inject into a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum HttpFault {

@@ -35,6 +35,7 @@ mod node_directories;
 mod output;
 mod prompt;
 mod proxy;
+mod proxy_exports;
 mod repair;
 mod repairs;
 mod repairs_by_root;

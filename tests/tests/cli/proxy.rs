@@ -27,10 +27,11 @@ enum ProxyFault {
     LimitBodies,
 }
 
-const FAULTS: [ProxyFault; 5] = [
+const FAULTS: [ProxyFault; 6] = [
     ProxyFault::Refuse("429 Too Many Requests"),
     ProxyFault::Refuse("502 Bad Gateway"),
     ProxyFault::Refuse("503 Service Unavailable"),
+    ProxyFault::Refuse("521 Web Server Is Down"),
     ProxyFault::LoseResponse("504 Gateway Timeout"),
     ProxyFault::LimitBodies,
 ];

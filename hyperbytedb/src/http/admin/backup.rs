@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use chrono::DateTime;
+use client::failure::CHECKS_FAILURE_LINE_HEADER;
 use correction_protocol::PointsLine;
 use export_formats::{
     DigestGranularity, ExportRequest, FileContext, INCOMPLETE_MARKER, TimeUnit, expired_before,
@@ -527,6 +528,7 @@ impl Export {
             text: self.text,
             write: self.write,
             failure_line: self.failure_line,
+            checks_failure_line: request.headers.contains_key(CHECKS_FAILURE_LINE_HEADER),
         };
         Ok(respond(
             StatusCode::OK,

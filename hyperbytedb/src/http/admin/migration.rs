@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use client::failure::CHECKS_FAILURE_LINE_HEADER;
 use hyper::StatusCode;
 use migration_node::{MigrationService, write_removed_points};
 use migration_protocol::{
@@ -99,6 +100,7 @@ async fn removed_points(
         database: scope.database.clone(),
         text: "EXPORT removed points",
         failure_line: |error| RemovedLine::Error(error.to_string()).to_text(),
+        checks_failure_line: request.headers.contains_key(CHECKS_FAILURE_LINE_HEADER),
         write: Box::new(move |_, send| {
             write_removed_points(&engine, &scope, send).map_err(|error| error.to_string())
         }),

@@ -502,7 +502,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         [a Parquet export](parquet.md#column-names). |\n\
         | other values of `format` | Used by `hyperbytedb export` for Parquet and Iceberg exports, and by `hyperbytedb correct`. |\n\n\
         A line protocol export fails if `rp` or `measurement` does not exist, or if `start` is after `end`. If an \
-        export fails midway or is killed, its last line begins with `# BROKEN OFF`, and the connection breaks. The \
+        export fails midway or is killed, its last line begins with `# BROKEN OFF`, and the connection breaks. It \
+        does not break if the request has the header `X-Hyperbytedb-Checks-Failure-Line`, as those of our commands do. The \
         header `X-Hyperbytedb-Db-Id` identifies the node, and so does `X-Hyperbytedb-Node-Id` in a cluster.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/export?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/export", "GET", RouteAction::Export)

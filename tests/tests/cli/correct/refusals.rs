@@ -1,6 +1,6 @@
 //! What the command refuses before it changes anything.
 
-use process_tests::http_faults::HttpFaultProxy;
+use process_tests::http_faults::{HttpFaultProxy, NOT_FOUND_ON_NODE};
 use process_tests::{Sandbox, tools};
 
 use super::{Home, execute};
@@ -173,9 +173,15 @@ fn missing_database_an_older_node_and_a_list_of_points_without_its_end_have_thei
     for (route, response, status, message) in [
         (
             "GET /api/v1/correct",
-            ("404 Not Found", "404 page not found"),
+            (NOT_FOUND_ON_NODE, "404 page not found"),
             1,
             "upgrade it",
+        ),
+        (
+            "GET /api/v1/correct",
+            ("404 Not Found", "404 page not found"),
+            1,
+            "without the headers of a node",
         ),
         ("GET /api/v1/export", ("200 OK", cut_short), 4, "broken off"),
     ] {

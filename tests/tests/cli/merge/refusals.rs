@@ -3,7 +3,7 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 
-use process_tests::http_faults::HttpFaultProxy;
+use process_tests::http_faults::{HttpFaultProxy, NOT_FOUND_ON_NODE};
 
 use super::{Home, corrupt, file_of, hourly, run};
 
@@ -96,7 +96,7 @@ fn server_without_the_route_gets_no_points() {
     let home = home_after_a_drop();
     let answer_as_an_older_node = |head: &str, _: &[u8]| {
         head.contains("/api/v1/merge")
-            .then_some(("404 Not Found", "404 page not found"))
+            .then_some((NOT_FOUND_ON_NODE, "404 page not found"))
     };
     let proxy =
         HttpFaultProxy::with_interceptor(home.node.address(), 0, Box::new(answer_as_an_older_node));

@@ -1,6 +1,7 @@
 //! The HTTP connection through which commands talk to a running node.
 
 mod credentials;
+mod not_found;
 mod streaming;
 mod tls;
 
@@ -25,9 +26,10 @@ use tokio::time::timeout;
 use url::Url;
 
 pub use self::credentials::FIRST_ADMIN_ADVICE;
+pub use self::not_found::is_from_node;
 pub use self::streaming::{StreamingError, StreamingRequest};
 use super::body_limit::{TOO_LARGE, proxy_limit_message};
-use super::failure::{CODE_HEADER, FailureCode};
+use super::failure::{CHECKS_FAILURE_LINE_HEADER, CODE_HEADER, FailureCode};
 use super::retry::{RepeatableRequest, Repetition, WholeResponse};
 use super::rows::QueryResponse;
 use super::server_url::{DEFAULT_URL, parse_database_url};
@@ -209,6 +211,7 @@ impl HttpSession {
             (CONTENT_TYPE.to_string(), content_type.to_string()),
             // Subcommands act on whole results, so `query.max_row_limit` must not shorten them.
             ("x-hyperbytedb-all-rows".to_string(), "1".to_string()),
+            (CHECKS_FAILURE_LINE_HEADER.to_string(), "1".to_string()),
         ];
         let response = self.send_with_headers(method, path, &headers, body, time_limit)?;
         let numeric_header = |name: &str| response.headers().get(name)?.to_str().ok()?.parse().ok();

@@ -7,6 +7,8 @@ use http_common::write_response::dropped_count;
 
 /// The response header that holds the code.
 pub const CODE_HEADER: &str = "x-hyperbytedb-code";
+/// The request header with which a client promises to look for the last line of a failed export.
+pub const CHECKS_FAILURE_LINE_HEADER: &str = "x-hyperbytedb-checks-failure-line";
 
 /// How every message about a line or a body that cannot be parsed begins.
 const PARSE_ERROR: &str = "unable to parse";

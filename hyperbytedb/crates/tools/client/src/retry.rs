@@ -1,8 +1,8 @@
 //! The rule by which all commands repeat a request.
 //!
 //! A node that starts or is overloaded answers 503. A proxy in front of it also answers 429, 502 or 504, or breaks the
-//! connection. Only 429 proves that the node has not done the work, so each [`RepeatableRequest`] says whether doing it twice is
-//! harmless.
+//! connection, and Cloudflare answers 520 to 524. Only 429 proves that the node has not done the work, so each
+//! [`RepeatableRequest`] says whether doing it twice is harmless.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::thread::sleep;
@@ -145,9 +145,20 @@ impl Attempts {
     }
 }
 
+/// Returns true for the statuses after which a safe request is repeated. A caller gets one only when the attempts are spent.
+#[must_use]
+pub fn is_outage(status: u16) -> bool {
+    matches!(status, 429 | 503) || is_gateway_failure(status)
+}
+
+/// Returns true for the statuses with which a proxy says that it has got no answer from the node.
+fn is_gateway_failure(status: u16) -> bool {
+    matches!(status, 502 | 504 | 520..=524)
+}
+
 impl Repetition {
     fn outlasts_response(self, response: &HttpResponse) -> bool {
-        let may_pass = matches!(response.status, 429 | 502..=504);
+        let may_pass = is_outage(response.status);
         match self {
             Self::Safe | Self::SafeFromStart => may_pass,
             // Neither a proxy nor a node that starts sends a code.
@@ -247,7 +258,7 @@ impl HttpSession {
                     continue;
                 }
                 Ok(response)
-                    if repetition == Repetition::Unsafe && matches!(response.status, 502 | 504) =>
+                    if repetition == Repetition::Unsafe && is_gateway_failure(response.status) =>
                 {
                     return Err(with_unknown_outcome(self.read_rejection(response)));
                 }

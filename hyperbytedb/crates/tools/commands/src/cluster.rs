@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clap::{Args, Subcommand};
-use client::connection::{Connection, ConnectionError, is_access_denied};
+use client::connection::{Connection, ConnectionError, is_access_denied, is_from_node};
 use client::output::{print, redraw};
 use hyper::Method;
 use proto::routes::{AcceptedLosses, AddedNode, Drain, Leader, Metrics, NodeList, Replicas};
@@ -119,10 +119,12 @@ fn check_access(connection: &Connection) -> Result<(), ConnectionError> {
         REQUEST_TIMEOUT,
     );
     match response {
-        Ok(response) if response.status == 404 => Err(ConnectionError::Rejected(format!(
-            "the node at {} is not part of a cluster: its cluster.enabled is off",
-            connection.redacted_url()
-        ))),
+        Ok(response) if response.status == 404 && is_from_node(&response.headers) => {
+            Err(ConnectionError::Rejected(format!(
+                "the node at {} is not part of a cluster: its cluster.enabled is off",
+                connection.redacted_url()
+            )))
+        }
         Ok(response) if is_access_denied(response.status) => {
             session.check_status(response).map(drop)
         }

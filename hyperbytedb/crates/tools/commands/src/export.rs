@@ -163,13 +163,14 @@ impl ExportCommand {
     }
 }
 
-/// Passes the bytes of an export to `on_chunk`, and returns its last lines. A node breaks the connection after
-/// [`INCOMPLETE_MARKER`]. That is no error here, because the node is not unreachable, and the caller reports the reason.
+/// Passes the bytes of an export to `on_chunk`, and returns the reason that follows [`INCOMPLETE_MARKER`] in its last
+/// lines. A node of an earlier release breaks the connection after that line. That is no error here, because the node is
+/// not unreachable, and the caller reports the reason.
 fn read_export(
     session: &mut HttpSession,
     body: Incoming,
     on_chunk: &mut dyn FnMut(&[u8]) -> io::Result<()>,
-) -> Result<String, ConnectionError> {
+) -> Result<Option<String>, ConnectionError> {
     let mut tail: Vec<u8> = Vec::new();
     let result = session.read_body(body, &mut |bytes| {
         tail.extend_from_slice(&bytes[bytes.len().saturating_sub(1024)..]);
@@ -177,10 +178,12 @@ fn read_export(
         tail.drain(..excess);
         on_chunk(bytes)
     });
-    let tail = String::from_utf8_lossy(&tail).into_owned();
-    let is_marked = tail.lines().any(|line| line.starts_with(INCOMPLETE_MARKER));
+
+    let reason = String::from_utf8_lossy(&tail)
+        .rsplit_once(&format!("\n{INCOMPLETE_MARKER}: "))
+        .map(|(_, reason)| reason.trim().to_string());
     match result {
-        Err(ConnectionError::Unreachable { .. }) if is_marked => Ok(tail),
-        result => result.map(|()| tail),
+        Err(ConnectionError::Unreachable { .. }) if reason.is_some() => Ok(reason),
+        result => result.map(|()| reason),
     }
 }

@@ -57,6 +57,8 @@ impl Node {
     pub fn describe(&mut self) -> Result<DatabaseDescription> {
         let path = format!("/api/v1/correct?db={}", encode_parameter(&self.database));
         let response = self.session.fetch(&request(Method::GET, &path))?;
+        self.session
+            .refuse_foreign_not_found(response.status, &response.headers)?;
 
         if !matches!(response.status, 404 | 405) {
             return Ok(self.read_json(response, "the description of a database")?);

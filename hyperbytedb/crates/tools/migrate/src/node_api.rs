@@ -155,6 +155,8 @@ impl NodeApi {
         let request = RepeatableRequest::safe(Method::PUT, &path, TIMEOUT)
             .with_body("application/json", serde_json::to_vec(dashboard)?.into());
         let response = self.session.fetch(&request)?;
+        self.session
+            .refuse_foreign_not_found(response.status, &response.headers)?;
         if response.status == 404 {
             return Ok(None);
         }
@@ -181,6 +183,8 @@ impl NodeApi {
         body: Bytes,
     ) -> Result<T, CommandError> {
         let response = self.fetch(operation, body)?;
+        self.session
+            .refuse_foreign_not_found(response.status, &response.headers)?;
         if response.status == 404 && operation == "status" {
             let url = &self.url;
             return Err(format!(

@@ -334,6 +334,7 @@ fn download(
     response: HttpResponse,
     file: &mut RemovalFile,
 ) -> Result<Result<(), DownloadError>, ConnectionError> {
+    session.refuse_foreign_not_found(response.status, &response.headers)?;
     if response.status == 404 && response.code.is_none() {
         return Ok(Err(DownloadError::Read(OLD_NODE.to_string())));
     }

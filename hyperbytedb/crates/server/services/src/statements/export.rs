@@ -39,6 +39,9 @@ pub struct ExportRead {
     pub write: ExportWriter,
     /// Makes the last line of an export that has failed for this reason.
     pub failure_line: fn(&str) -> String,
+    /// Whether the client looks for that line. Its connection is then not broken after the line, because a proxy would
+    /// discard the line with its last buffer.
+    pub checks_failure_line: bool,
 }
 
 impl Read for ExportRead {
@@ -110,7 +113,11 @@ fn run(running: &RunningRead<ExportRead>, service: &QueryService, mut stream: Re
         None => stream.finish(),
         Some(error) => {
             stream.buffer = (request.failure_line)(&error).into_bytes();
-            stream.break_off(&error);
+            if request.checks_failure_line {
+                stream.finish_with_failure(&error);
+            } else {
+                stream.break_off(&error);
+            }
         }
     }
 }

@@ -178,11 +178,20 @@ impl ResultStream {
 
     /// Ends a failed response with the buffer, which holds `reason`. This never waits, and also follows a lost chunk.
     pub fn break_off(&mut self, reason: &str) {
+        self.end_with_reason(reason, ResponseChunk::Part);
+    }
+
+    /// As [`ResultStream::break_off`], but the response ends in order. Only for a client that looks for the reason.
+    pub fn finish_with_failure(&mut self, reason: &str) {
+        self.end_with_reason(reason, ResponseChunk::Last);
+    }
+
+    fn end_with_reason(&mut self, reason: &str, to_chunk: fn(Bytes) -> ResponseChunk) {
         if let Some(record) = self.record.take() {
             record.end(Some(reason));
         }
         if let Some(slot) = self.reason_slot.take() {
-            slot.send(ResponseChunk::Part(std::mem::take(&mut self.buffer).into()));
+            slot.send(to_chunk(std::mem::take(&mut self.buffer).into()));
         }
     }
 

@@ -24,7 +24,7 @@ pub(super) fn write_line_protocol(command: &ExportCommand) -> Result<(), Command
     let mut lines = WholeLines::default();
     let outcome = download(command, &mut lines, &mut out);
 
-    // The node's own account of a failure says more than the broken connection that follows it.
+    // Only a node of an earlier release also breaks the connection after its account of a failure.
     if let Some(notice) = lines.failure_notice {
         out.break_off("");
         return Err(notice.into());

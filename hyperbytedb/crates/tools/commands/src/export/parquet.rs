@@ -37,7 +37,7 @@ use self::merge::{RetainedRows, retain_expired_points};
 use self::owner::{Claim, Refused};
 use self::rewrite::{RewrittenFile, read_columns, rewrite};
 use self::state::ExportState;
-use super::session::{ExportSession, NodeChanged};
+use super::session::{ExportSession, LastingOutage, NodeChanged};
 use super::{ExportCommand, describe_changes};
 use crate::store::{FileStore, open_destination};
 
@@ -525,5 +525,8 @@ fn ends_run(error: &CommandError) -> bool {
         error.downcast_ref(),
         Some(ConnectionError::Unreachable { .. } | ConnectionError::WrongServer { .. })
     );
-    is_unreachable || error.is::<Refused>() || error.is::<NodeChanged>()
+    is_unreachable
+        || error.is::<LastingOutage>()
+        || error.is::<Refused>()
+        || error.is::<NodeChanged>()
 }

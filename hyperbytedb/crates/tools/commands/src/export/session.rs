@@ -3,9 +3,9 @@
 //! Only the node that lists the days flushes them, and its fingerprints mean nothing on another one. So another node may
 //! answer "no points" for a day that it has.
 
-use client::connection::{Connection, HttpResponse, HttpSession};
+use client::connection::{Connection, ConnectionError, HttpResponse, HttpSession};
 use client::output::CommandError;
-use client::retry::RepeatableRequest;
+use client::retry::{RepeatableRequest, is_outage};
 use hyper::Method;
 use hyper::body::Incoming;
 use hyper::header::HeaderValue;
@@ -23,6 +23,13 @@ const WAIT_PATH: &str = "/api/v1/export?format=wait";
      use the address of one node instead. Otherwise the node was replaced: run the export again"
 )]
 pub struct NodeChanged;
+
+/// A request has spent all its attempts. Each further day or table would wait as long, so this ends the run.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the export has stopped, because the node stays unavailable ({0}); run it again when the node answers"
+)]
+pub struct LastingOutage(ConnectionError);
 
 #[derive(Debug, thiserror::Error)]
 #[error(
@@ -71,10 +78,14 @@ impl ExportSession {
         })
     }
 
-    /// Returns a response of any status. Fails with [`NodeChanged`] if a successful one is from another node.
+    /// Returns the response, even if it reports an error. Fails with [`LastingOutage`], or with [`NodeChanged`] if a
+    /// successful response is from another node.
     pub fn send(&mut self, path: &str) -> Result<HttpResponse, CommandError> {
         let request = RepeatableRequest::safe(Method::GET, path, EXPORT_TIMEOUT);
         let response = self.http.start(&request)?;
+        if is_outage(response.status) {
+            return Err(LastingOutage(self.http.read_rejection(response)).into());
+        }
         // An error may come from the proxy itself.
         if !(200..300).contains(&response.status) {
             return Ok(response);

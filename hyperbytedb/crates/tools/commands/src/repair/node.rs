@@ -148,6 +148,8 @@ impl Node {
     }
 
     fn read_answer<T: DeserializeOwned>(&self, response: WholeResponse) -> Result<T, CommandError> {
+        self.session
+            .refuse_foreign_not_found(response.status, &response.headers)?;
         if response.status == StatusCode::NOT_FOUND {
             return Err(
                 "the server has no route /api/v1/repair: check the address, or upgrade the node"

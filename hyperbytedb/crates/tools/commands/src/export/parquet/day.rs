@@ -101,7 +101,7 @@ impl DayFile {
         let mut out = BufWriter::new(File::create(destination)?);
         let mut length = 0;
         let mut tail = Vec::new();
-        read_export(&mut session.http, body, &mut |bytes| {
+        let failure_reason = read_export(&mut session.http, body, &mut |bytes| {
             length += bytes.len() as u64;
             tail.extend_from_slice(&bytes[bytes.len().saturating_sub(MAGIC.len())..]);
             let excess = tail.len().saturating_sub(MAGIC.len());
@@ -112,7 +112,10 @@ impl DayFile {
         match tail.as_slice() {
             MAGIC => Ok(length),
             _ if length == NO_POINTS.len() as u64 && NO_POINTS.ends_with(&tail) => Ok(0),
-            _ => Err("the node aborted the export; see its log for the reason".into()),
+            _ => Err(match failure_reason {
+                Some(reason) => format!("the node aborted the export: {reason}").into(),
+                None => "the node aborted the export; see its log for the reason".into(),
+            }),
         }
     }
 

@@ -69,6 +69,8 @@ impl TargetNode {
         let request = RepeatableRequest::safe(Method::POST, &path, STATEMENT_TIMEOUT)
             .with_repetition(Repetition::SafeUnlessRefused);
         let response = self.session.fetch(&request)?;
+        self.session
+            .refuse_foreign_not_found(response.status, &response.headers)?;
         if response.status == StatusCode::NOT_FOUND {
             return Err(Refusal::NoRoute.into());
         }
