@@ -4,6 +4,7 @@ mod absent_databases;
 mod attempts;
 mod finish;
 mod lagging_node;
+mod memory;
 mod recreated_databases;
 mod roll_ups;
 mod saved_points;

@@ -118,16 +118,20 @@ impl NodeApi {
         body: PointBody,
         post: &mut PostPoints<'_>,
     ) -> Result<(), CommandError> {
-        if body.bytes.len() <= self.body_limit.max_bytes() || !body.is_divisible() {
-            match post(self, &body.bytes) {
-                Err(error) if error.is::<TooLarge>() && body.is_divisible() => {
+        let is_known_too_large = body.bytes.len() > self.body_limit.max_bytes();
+        let [first, second] = match is_known_too_large.then(|| body.halves()).flatten() {
+            Some(halves) => halves,
+            None => match post(self, &body.bytes) {
+                Err(error) if error.is::<TooLarge>() => {
+                    let halves = body.halves().ok_or(error)?;
                     self.body_limit.record_refusal(body.bytes.len());
+                    halves
                 }
                 outcome => return outcome,
-            }
-        }
+            },
+        };
 
-        let [first, second] = body.into_halves();
+        drop(body);
         self.send_points(first, post)?;
         self.send_points(second, post)
     }

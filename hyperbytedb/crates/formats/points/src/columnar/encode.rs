@@ -51,6 +51,12 @@ impl ColumnarEncoder {
         self.table_count += 1;
     }
 
+    /// Adds the bytes that one call of [`ColumnarEncoder::push`] has added to another body.
+    pub fn push_encoded(&mut self, table: &[u8]) {
+        self.body.extend_from_slice(table);
+        self.table_count += 1;
+    }
+
     /// The length of the body so far, in bytes.
     #[must_use]
     pub fn len(&self) -> usize {

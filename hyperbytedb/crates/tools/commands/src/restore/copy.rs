@@ -155,8 +155,10 @@ impl PointSender {
 
     /// If the node refuses the body as a whole, it is sent again in halves.
     fn send(&mut self, body: PointBody) -> Result<(), ConnectionError> {
-        if body.bytes.len() > self.body_limit.max_bytes() && body.is_divisible() {
-            return self.send_halves(body);
+        if body.bytes.len() > self.body_limit.max_bytes()
+            && let Some(halves) = body.halves()
+        {
+            return self.send_halves(halves);
         }
 
         let response = write_with_retry(
@@ -168,32 +170,47 @@ impl PointSender {
         let status = response.status;
         let message = response.message;
         let is_malformed = status == 400 && response.code == FailureCode::Malformed;
-        match (status, body.parts.as_slice()) {
-            (204, _) => Ok(()),
-            (200, _) => self.add_findings(&response.body),
+        match status {
+            204 => Ok(()),
+            200 => self.add_findings(&response.body),
             // These points have expired since they were read, or by the node's clock. Without a count, it is at least one.
-            (400, _) if response.code == FailureCode::Expired => {
+            400 if response.code == FailureCode::Expired => {
                 self.expired_count += response.rejected_lines.unwrap_or(1);
                 Ok(())
             }
             _ if status != TOO_LARGE && !is_malformed => {
                 Err(ConnectionError::Rejected(format!("{status}: {message}")))
             }
-            (_, [part]) if is_malformed || part.rows() == 1 => {
-                self.rejected_count += part.rows() as u64;
-                if self.reported_measurements.insert(part.measurement.clone()) {
-                    warn(&format!(
-                        "not restored: points of {:?}: {message}",
-                        part.measurement
-                    ));
-                }
+            _ if is_malformed && body.parts.len() == 1 => {
+                self.count_as_rejected(&body, &message);
                 Ok(())
             }
-            (TOO_LARGE, _) => {
-                self.body_limit.record_refusal(body.bytes.len());
-                self.send_halves(body)
+            _ => {
+                let Some(halves) = body.halves() else {
+                    self.count_as_rejected(&body, &message);
+                    return Ok(());
+                };
+
+                if status == TOO_LARGE {
+                    self.body_limit.record_refusal(body.bytes.len());
+                }
+                self.send_halves(halves)
             }
-            _ => self.send_halves(body),
+        }
+    }
+
+    fn count_as_rejected(&mut self, body: &PointBody, message: &str) {
+        for part in &body.parts {
+            self.rejected_count += part.rows as u64;
+            if self
+                .reported_measurements
+                .insert(part.measurement.to_string())
+            {
+                warn(&format!(
+                    "not restored: points of {:?}: {message}",
+                    part.measurement
+                ));
+            }
         }
     }
 
@@ -207,8 +224,7 @@ impl PointSender {
         Ok(())
     }
 
-    fn send_halves(&mut self, body: PointBody) -> Result<(), ConnectionError> {
-        let [first, second] = body.into_halves();
+    fn send_halves(&mut self, [first, second]: [PointBody; 2]) -> Result<(), ConnectionError> {
         self.send(first)?;
         self.send(second)
     }
