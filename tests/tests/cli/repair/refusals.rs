@@ -30,6 +30,29 @@ fn passing_read_error_of_the_backup_gives_nothing_up() {
 }
 
 #[test]
+fn copy_that_cannot_be_read_keeps_no_other_file_from_being_put_back() {
+    let lines = ["attic v=1 1", "cellar v=2 2", "porch v=3 3"];
+    let home = Home::new(&lines.join("\n"));
+    home.back_up();
+    for name in ["attic", "cellar", "porch"] {
+        corrupt(&home.file(name));
+    }
+    let copy = files_of(home.place().as_ref(), "cellar").remove(0);
+    fs::set_permissions(&copy, Permissions::from_mode(0o000)).unwrap();
+
+    let output = home.expect(
+        &["repair", "--from", &home.place()],
+        3,
+        &["1 file could not be put back", "Permission denied"],
+    );
+
+    assert_eq!(output.matches("put back: ").count(), 2, "{output}");
+    fs::set_permissions(&copy, Permissions::from_mode(0o600)).unwrap();
+    advice::follow(&output, "hyperbytedb repair");
+    home.assert_is_healthy_with(&lines);
+}
+
+#[test]
 fn location_without_readable_backups_of_this_node_gives_nothing_up() {
     let home = Home::new("m v=1 1");
     home.back_up();

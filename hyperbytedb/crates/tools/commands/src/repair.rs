@@ -4,6 +4,7 @@ mod backups;
 mod node;
 mod report;
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Args;
@@ -14,7 +15,7 @@ use client::output::{
 use config::Config;
 use storage::{DamagedFile, config_flag, shell_flag};
 
-use self::backups::{Backups, MergeSource};
+use self::backups::{Backups, MergeSource, UnreadCopies};
 use self::node::Node;
 
 /// Verify the data files of a running node, and put the damaged ones back from a backup.
@@ -44,6 +45,17 @@ struct Loss {
     file: DamagedFile,
     /// The backup that has other files of its times.
     source: Option<MergeSource>,
+    unread_copies: UnreadCopies,
+}
+
+impl Loss {
+    fn new(file: DamagedFile) -> Self {
+        Self {
+            file,
+            source: None,
+            unread_copies: UnreadCopies::default(),
+        }
+    }
 }
 
 #[must_use]
@@ -67,20 +79,15 @@ fn repair(command: &RepairCommand, config: &Config) -> Result<(), CommandError> 
         return Ok(());
     }
 
-    let mut losses = Vec::new();
     if let Some(backups) = &mut backups {
         backups.read_manifests(&damage)?;
-        for file in put_back(&mut node, backups, damage.files)? {
-            let source = backups.find_merge_source(&file)?;
-            losses.push(Loss { file, source });
+    }
+    let mut losses: Vec<Loss> = damage.files.into_iter().map(Loss::new).collect();
+    if let Some(backups) = &backups {
+        losses = put_back(&mut node, backups, losses)?;
+        for loss in &mut losses {
+            loss.source = backups.find_merge_source(&loss.file, &mut loss.unread_copies)?;
         }
-    } else {
-        losses.extend(
-            damage
-                .files
-                .into_iter()
-                .map(|file| Loss { file, source: None }),
-        );
     }
     if losses.is_empty() {
         return Ok(());
@@ -90,6 +97,7 @@ fn repair(command: &RepairCommand, config: &Config) -> Result<(), CommandError> 
         print(&report::describe(command, loss));
     }
     check_may_give_up(&losses, backups.as_ref())?;
+    check_all_copies_were_read(command, &losses)?;
     if !command.accept_loss {
         return Err(PartialFailure(report::advise_accepting(command, &losses)).into());
     }
@@ -108,20 +116,40 @@ fn repair(command: &RepairCommand, config: &Config) -> Result<(), CommandError> 
 fn put_back(
     node: &mut Node,
     backups: &Backups,
-    files: Vec<DamagedFile>,
-) -> Result<Vec<DamagedFile>, CommandError> {
+    losses: Vec<Loss>,
+) -> Result<Vec<Loss>, CommandError> {
     let mut remaining = Vec::new();
-    for file in files {
-        let entry = &file.entry;
-        match backups.use_intact_copy(&file, |copy| node.upload(entry, copy))? {
+    for mut loss in losses {
+        let entry = &loss.file.entry;
+        let upload = |copy: &Path| node.upload(entry, copy);
+        match backups.use_intact_copy(&loss.file, &mut loss.unread_copies, upload)? {
             Some(backup) => print(&format!(
                 "put back: {}, from the backup {backup}\n",
                 entry.path
             )),
-            None => remaining.push(file),
+            None => remaining.push(loss),
         }
     }
     Ok(remaining)
+}
+
+/// A read error may pass, so no file is given up while a copy that may have its points is unread.
+fn check_all_copies_were_read(
+    command: &RepairCommand,
+    losses: &[Loss],
+) -> Result<(), CommandError> {
+    let Some(error) = losses
+        .iter()
+        .find_map(|loss| loss.unread_copies.first_error())
+    else {
+        return Ok(());
+    };
+
+    let advice = report::advise_on_unread_copy(command, losses, error);
+    if command.accept_loss {
+        return Err(format!("nothing was given up: {advice}").into());
+    }
+    Err(PartialFailure(advice).into())
 }
 
 /// Fails if a better source of some points is known, or may have been overlooked.
@@ -165,7 +193,7 @@ fn merge_older_files(
     connection: &Connection,
 ) -> Result<(), CommandError> {
     let mut incomplete_count = 0;
-    for Loss { file, source } in losses {
+    for Loss { file, source, .. } in losses {
         let Some(source) = source else {
             continue;
         };

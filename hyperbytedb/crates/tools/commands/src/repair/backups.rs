@@ -1,7 +1,7 @@
 //! Looks in the backups of a location for the damaged files, and for other files with their points.
 
 use std::cmp::Reverse;
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 
 use client::connection::Connection;
@@ -9,7 +9,7 @@ use client::output::{CommandError, warn};
 use client::progress::ProgressDisplay;
 use config::Config;
 use file_store::StoreError;
-use storage::{CatalogId, DamageReport, DamagedFile, FileEntry, TableName};
+use storage::{CatalogId, DamageReport, DamagedFile, FileEntry, StorageError, TableName};
 
 use crate::backup::{StoredBackup, find_corruption, find_corruption_in_store, list_backup_names};
 use crate::restore::merge_table;
@@ -36,6 +36,29 @@ pub(super) struct MergeSource {
     pub is_superseded: bool,
     /// The name that the table has in the backup.
     pub table: TableName,
+}
+
+/// The copies that could not be read in the search for one damaged file, with the errors by their keys. Unlike corrupt
+/// ones, they may be intact.
+#[derive(Default)]
+pub(super) struct UnreadCopies(BTreeMap<String, String>);
+
+impl UnreadCopies {
+    pub fn first_error(&self) -> Option<&str> {
+        self.0.values().next().map(String::as_str)
+    }
+
+    /// Notes the error of one copy. Any other error, such as that of an unreachable S3 bucket, is returned.
+    fn note(&mut self, key: &str, error: CommandError) -> Result<(), CommandError> {
+        if !error.is::<StorageError>() {
+            return Err(error);
+        }
+
+        if self.0.insert(key.to_string(), error.to_string()).is_none() {
+            warn(&format!("warning: skipped the copy {key}: {error}"));
+        }
+        Ok(())
+    }
 }
 
 impl Backups {
@@ -80,6 +103,7 @@ impl Backups {
     pub fn use_intact_copy(
         &self,
         file: &DamagedFile,
+        unread: &mut UnreadCopies,
         mut action: impl FnMut(&Path) -> Result<(), CommandError>,
     ) -> Result<Option<&str>, CommandError> {
         if !file.is_replaceable {
@@ -111,7 +135,10 @@ impl Backups {
                 Ok(false) => {}
                 Err(error)
                     if matches!(error.downcast_ref(), Some(StoreError::ObjectNotFound(_))) => {}
-                Err(error) => return Err(error),
+                Err(error) => {
+                    unread.note(&key, error)?;
+                    continue;
+                }
             }
             warn(&format!(
                 "warning: the backup {} lists {}, but its copy {key} is corrupt or missing. Check that {} is complete, \
@@ -126,6 +153,7 @@ impl Backups {
     pub fn find_merge_source(
         &self,
         file: &DamagedFile,
+        unread: &mut UnreadCopies,
     ) -> Result<Option<MergeSource>, CommandError> {
         let mut corrupt_keys = HashSet::new();
         let mut is_outdated = false;
@@ -161,7 +189,7 @@ impl Backups {
             // Such a copy passes its checksums, but is as damaged as the node's.
             let has_same_damage =
                 !file.is_replaceable && files.iter().any(|other| is_same_file(other, &file.entry));
-            if !has_same_damage && self.are_intact(backup, &files, &mut corrupt_keys)? {
+            if !has_same_damage && self.are_intact(backup, &files, &mut corrupt_keys, unread)? {
                 return Ok(Some(MergeSource {
                     backup: backup.name.clone(),
                     taken_ns: manifest.taken_ns,
@@ -181,10 +209,12 @@ impl Backups {
         backup: &StoredBackup,
         files: &[&FileEntry],
         corrupt_keys: &mut HashSet<String>,
+        unread: &mut UnreadCopies,
     ) -> Result<bool, CommandError> {
         if files
             .iter()
-            .any(|file| corrupt_keys.contains(&backup.file_key(file)))
+            .map(|file| backup.file_key(file))
+            .any(|key| corrupt_keys.contains(&key) || unread.0.contains_key(&key))
         {
             return Ok(false);
         }
@@ -192,11 +222,14 @@ impl Backups {
         let mut progress = ProgressDisplay::new(Some(files.iter().map(|file| file.bytes).sum()));
         for file in files {
             let key = backup.file_key(file);
-            if find_corruption_in_store(&self.store, &key, file)?.is_some() {
-                corrupt_keys.insert(key);
-                return Ok(false);
+            match find_corruption_in_store(&self.store, &key, file) {
+                Ok(None) => progress.add(file.bytes),
+                Ok(Some(_)) => {
+                    corrupt_keys.insert(key);
+                    return Ok(false);
+                }
+                Err(error) => return unread.note(&key, error).map(|()| false),
             }
-            progress.add(file.bytes);
         }
         Ok(true)
     }

@@ -41,7 +41,7 @@ pub(super) fn summary(verified: &VerifiedFiles, damaged_count: usize) -> String 
 }
 
 /// Describes a file that cannot be put back, with all that its owner should know before giving it up.
-pub(super) fn describe(command: &RepairCommand, Loss { file, source }: &Loss) -> String {
+pub(super) fn describe(command: &RepairCommand, Loss { file, source, .. }: &Loss) -> String {
     let name = &file.present_name;
     let table = [&name.database, &name.policy, &name.measurement]
         .map(|part| quote_ident(part))
@@ -115,6 +115,19 @@ pub(super) fn advise_accepting(command: &RepairCommand, losses: &[Loss]) -> Stri
         "{} with {} could not be put back. {hint}To give up those rows, run `hyperbytedb repair --accept-loss{}`",
         format_count(losses.len() as u64, "file"),
         format_count(rows, "row"),
+        command.shared_options()
+    )
+}
+
+pub(super) fn advise_on_unread_copy(
+    command: &RepairCommand,
+    losses: &[Loss],
+    error: &str,
+) -> String {
+    format!(
+        "{} could not be put back, and the backup has a copy that cannot be read, but may be intact ({error}). Correct the \
+         cause, or move that copy away if it has a bad sector. Then run `hyperbytedb repair{}`",
+        format_count(losses.len() as u64, "file"),
         command.shared_options()
     )
 }
