@@ -96,6 +96,38 @@ fn totals_of_a_renamed_meter_and_their_own_totals_are_counted_once_even_after_th
 }
 
 #[test]
+fn rename_in_all_measurements_and_its_undo_say_nothing_of_old_tags_in_the_roll_ups_that_they_change()
+ {
+    let home = Home::new(&readings(|_| "old"));
+    let client = home.node.client();
+    client.run("CREATE RETENTION POLICY archive ON d DURATION INF REPLICATION 1");
+    roll_up(
+        &home,
+        "hourly",
+        "SELECT mean(*) AS * INTO archive.:MEASUREMENT FROM /.*/ GROUP BY time(1h), *",
+    );
+    roll_up(
+        &home,
+        "daily",
+        "SELECT increase(v) AS v INTO archive.days FROM kWh GROUP BY time(1d), id",
+    );
+    let assert_renamed_to = |name: &str, output: &str| {
+        for falsehood in ["stay as they are", "old tags", "former tags", "undo that"] {
+            assert!(!output.contains(falsehood), "{output}");
+        }
+        assert_eq!(totals(&home, "archive.days", name), [71, 71], "{output}");
+
+        follow(&home, output, &[]);
+        assert_eq!(totals(&home, "archive.days", name), [71, 71], "{output}");
+    };
+
+    let output = home.apply("UPDATE /.*/ SET id = 'new' WHERE id = 'old'", "undo");
+    assert_renamed_to("new", &output);
+
+    assert_renamed_to("old", &tools::run(&mut home.undo("undo")));
+}
+
+#[test]
 fn day_with_totals_under_both_names_is_right_after_the_advised_choice_and_the_backfill() {
     let home = Home::new(&readings(|hour| if hour < 30 { "old" } else { "new" }));
     roll_up(

@@ -16,7 +16,7 @@ use points::TimeSpan;
 
 use self::advice::{Advice, Cause, Preparation};
 use self::query::{Place, RollUp, Table};
-use self::rename::{Clauses, Rename};
+use self::rename::Rename;
 use crate::effects::Effects;
 use crate::plan::TableExtent;
 use crate::statement::is_measurement_key;
@@ -194,14 +194,10 @@ impl Adviser<'_> {
         let has_no_results = self.is_in_database(target) && self.describe(target).is_none();
         if !has_no_results {
             causes = self.find_causes(roll_up, source, change, span);
-            if let Some(rename) = &mut rename {
-                if !self.can_repeat(rename, roll_up, source, target) {
-                    rename.clauses = None;
-                }
-                self.add_preparation(rename, target);
-                if rename.clauses.as_ref().is_none_or(|it| it.has_time_bound) {
-                    causes.push(Cause::FormerTags);
-                }
+            if let Some(rename) = &mut rename
+                && !self.add_rename(rename, roll_up, source, target)
+            {
+                causes.push(Cause::FormerTags);
             }
         }
         if !causes.is_empty() {
@@ -252,41 +248,71 @@ impl Adviser<'_> {
         .collect()
     }
 
-    /// Returns true if the clauses of a rename select, in the target, just the results of the points that they have renamed.
-    fn can_repeat(
-        &self,
-        rename: &Rename,
+    /// Adds what gives a target's results the new tags. Returns true if none of them then keeps the former ones.
+    fn add_rename(
+        &mut self,
+        rename: &mut Rename,
         roll_up: &RollUp<'_>,
         source: &Table,
         target: &Table,
     ) -> bool {
-        let Some(Clauses { needed_tags, .. }) = &rename.clauses else {
+        if !rename.means_the_same_for_results(roll_up) {
+            rename.selection = None;
+        }
+        if !self.can_repeat(rename, source, target) {
+            rename.clauses = None;
+        }
+        let takes_whole_intervals = rename
+            .selection
+            .as_ref()
+            .is_some_and(|selection| !selection.has_time_bound);
+
+        if self.is_corrected_itself(target) {
+            return takes_whole_intervals;
+        }
+
+        let preparation = match &rename.clauses {
+            Some(clauses) => Preparation::Update(clauses.clone()),
+            None if self.effects.is_undo => Preparation::Undo,
+            None => return false,
+        };
+        self.advice.preparations.insert(target.clone(), preparation);
+        rename.clauses.is_some() && takes_whole_intervals
+    }
+
+    /// Returns true if the clauses of a rename select, in the target, just the results of the points that they have renamed.
+    fn can_repeat(&self, rename: &Rename, source: &Table, target: &Table) -> bool {
+        let Some(selection) = &rename.selection else {
             return false;
         };
 
-        let mut mentioned_tags = rename.tags.iter().chain(needed_tags);
-        let has_needed_tags = self
-            .describe(target)
-            .is_none_or(|table| needed_tags.iter().all(|tag| table.tag_keys.contains(tag)));
+        let has_needed_tags = self.describe(target).is_none_or(|table| {
+            selection
+                .needed_tags
+                .iter()
+                .all(|tag| table.tag_keys.contains(tag))
+        });
         let has_other_sources = self
             .roll_ups
             .iter()
             .any(|writer| writer.mixes_into(target, source));
-        mentioned_tags.all(|tag| roll_up.groups_by(tag)) && has_needed_tags && !has_other_sources
+        has_needed_tags && !has_other_sources
     }
 
-    fn add_preparation(&mut self, rename: &Rename, target: &Table) {
-        let is_corrected_already = self.is_in_database(target)
-            && self
-                .effects
-                .covers(&target.place.policy, &target.measurement);
-        let preparation = match &rename.clauses {
-            _ if is_corrected_already => return,
-            Some(clauses) => Preparation::Update(clauses.text.clone()),
-            None if self.effects.is_undo => Preparation::Undo,
-            None => return,
-        };
-        self.advice.preparations.insert(target.clone(), preparation);
+    /// Returns true if the statement selects the target too. An undo reaches only the results that existed at the time of
+    /// its correction.
+    fn is_corrected_itself(&self, target: &Table) -> bool {
+        let policy = &target.place.policy;
+        let has_changed = self
+            .effects
+            .extent
+            .tables
+            .get(policy)
+            .is_some_and(|tables| tables.contains_key(&target.measurement));
+
+        self.is_in_database(target)
+            && self.effects.covers(policy, &target.measurement)
+            && (has_changed || !self.effects.is_undo)
     }
 
     fn is_in_database(&self, table: &Table) -> bool {

@@ -73,7 +73,7 @@ impl Advice {
         }
 
         let mut lines = vec![
-            "Roll-ups stay as they are. Once the points have changed, do the following in this order.".to_string(),
+            "A correction does not compute roll-ups again. Once the points have changed, do the following in this order.".to_string(),
         ];
         for (target, preparation) in &self.preparations {
             lines.extend(describe_preparation(target, preparation));

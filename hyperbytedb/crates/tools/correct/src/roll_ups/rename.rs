@@ -5,20 +5,22 @@ use std::collections::BTreeSet;
 use influxql::Assignment;
 use influxql::ast::{DataType, Expr};
 
+use super::query::RollUp;
 use crate::effects::Effects;
 
 #[derive(Debug, Clone)]
 pub struct Rename {
     /// The tags that change.
     pub tags: BTreeSet<String>,
-    /// `None` if the same clauses would not do the same to results.
-    pub clauses: Option<Clauses>,
+    /// `None` if the statement reads more than tags and times. It would then not do the same to results.
+    pub selection: Option<TagSelection>,
+    /// The `SET` and the `WHERE` that the user may run for a target; `None` if that would be wrong.
+    pub clauses: Option<String>,
 }
 
-/// A `SET` and a `WHERE` that mention only tags and times.
+/// What a statement depends on that mentions only tags and times.
 #[derive(Debug, Clone)]
-pub struct Clauses {
-    pub text: String,
+pub struct TagSelection {
     /// The tags that a table must have, because a correction refuses unknown keys.
     pub needed_tags: BTreeSet<String>,
     /// A bound may lie within an interval, whose result then belongs to both names or to neither.
@@ -51,14 +53,26 @@ impl Rename {
             .filter(|one| one.cast.is_none() || one.value.is_none())
             .map(|one| one.name.as_str());
         let needed_tags = read_keys.iter().map(|&(key, _)| key).chain(existing_keys);
-        let clauses = (reads_only_tags && !is_swap && !effects.is_undo).then(|| Clauses {
-            text: spell_clauses(&assignments, condition),
+        let selection = reads_only_tags.then(|| TagSelection {
             needed_tags: needed_tags.map(str::to_string).collect(),
             has_time_bound: condition.is_some_and(|condition| condition.any(Expr::is_time)),
         });
+        let clauses = (reads_only_tags && !is_swap && !effects.is_undo)
+            .then(|| spell_clauses(&assignments, condition));
         Some(Self {
             tags: assignments.iter().map(|one| one.name.clone()).collect(),
+            selection,
             clauses,
+        })
+    }
+
+    /// Returns true if the statement mentions only times, and tags that the query's results have from their points.
+    pub fn means_the_same_for_results(&self, roll_up: &RollUp<'_>) -> bool {
+        self.selection.as_ref().is_some_and(|selection| {
+            self.tags
+                .iter()
+                .chain(&selection.needed_tags)
+                .all(|tag| roll_up.groups_by(tag))
         })
     }
 }

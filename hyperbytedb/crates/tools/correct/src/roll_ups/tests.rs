@@ -132,6 +132,18 @@ fn rename_is_not_repeated_for_a_target_that_its_statement_covers() {
 }
 
 #[test]
+fn rename_that_covers_a_target_but_selects_other_results_there_still_names_the_target() {
+    for condition in ["v > 5", "time < '1971-01-01'"] {
+        let statement = format!("UPDATE /.*/ SET id = 'b' WHERE {condition}");
+
+        let advice = advice_after(&statement, &database(&[TOTALS]));
+
+        assert!(advice.preparations.is_empty(), "{statement}");
+        assert_eq!(causes(&advice), [Cause::FormerTags], "{statement}");
+    }
+}
+
+#[test]
 fn rename_that_would_select_other_results_than_those_of_its_points_only_names_the_target() {
     let by_id = "sum(v) INTO d.old.n FROM d.raw.m GROUP BY time(1h), id";
     let other_source = "sum(v) INTO d.old.n FROM d.raw.o GROUP BY time(1h), *";
