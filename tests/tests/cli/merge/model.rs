@@ -145,10 +145,12 @@ impl World {
             "--from backups --manifest {name} --url {}",
             self.proxy.url()
         );
+        let mut lacks_tag = false;
         if self.rng.below(3) == 0 {
             let host = self.pick(&HOSTS);
             options += &format!(" --tag host={host}");
             missing.retain(|key, _| key.host == host);
+            lacks_tag = missing.is_empty();
         }
         missing.retain(|key, _| !self.values.contains_key(key));
 
@@ -170,6 +172,8 @@ impl World {
         if self.batches_left.load(Ordering::SeqCst) < 0 {
             merge.assert(1, &["you can repeat it"]);
             missing.retain(|key, _| stored.contains_key(key));
+        } else if lacks_tag {
+            merge.assert(1, &["of the tag \"host\""]);
         } else if missing.is_empty() {
             merge.assert(0, &[]).assert_lacks("added");
         } else if applies {

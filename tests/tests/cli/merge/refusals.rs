@@ -80,6 +80,34 @@ fn wrong_options_and_paths_are_refused_with_their_cause() {
 }
 
 #[test]
+fn tag_that_matches_none_of_the_selected_points_is_refused_before_anything_is_merged() {
+    let home = Home::new();
+    let series = ["m,id=a,room=hall", "m,id=b,room=attic", "m,id=gone"];
+    home.write(&series.map(|series| hourly(series, 0, 3)).concat());
+    home.back_up();
+    home.execute("DELETE FROM m WHERE id = 'gone'");
+    home.back_up();
+    home.execute("DROP MEASUREMENT m");
+
+    for (options, cause) in [
+        (
+            "--tag id=c",
+            r#"no value "c" of the tag "id": choose one of ["a", "b""#,
+        ),
+        ("--tag name=a", r#"of the tag "name", and no other either"#),
+        ("--tag id=a --tag id=c", r#"no value "c""#),
+        ("--tag id=a --tag room=hal", r#"no value "hal""#),
+        ("--tag id=a --tag room=attic", r#"no value "a""#),
+        ("--tag id=gone", "choose an earlier one"),
+    ] {
+        home.merge(&format!("--from backups {options} --apply"))
+            .assert(1, &[cause]);
+    }
+
+    home.assert_has_exactly(&[]);
+}
+
+#[test]
 fn restore_of_a_database_that_exists_names_the_merge() {
     let home = home_after_a_drop();
 

@@ -6,6 +6,7 @@
 mod options;
 mod report;
 mod snapshot;
+mod tags;
 mod target;
 
 use std::collections::BTreeMap;
@@ -25,6 +26,7 @@ use self::options::{SelectedDatabase, Selection};
 use self::report::MergeOutcome;
 use self::snapshot::{OpenSnapshot, time_slices};
 pub(super) use self::snapshot::{Snapshot, create_scratch, link_if_present, reader_config};
+use self::tags::check_tags;
 use self::target::{TargetNode, merge_path};
 use super::copy::{PointSender, uniform_parts};
 use super::directories::{OldDirectories, OldNode};
@@ -76,8 +78,10 @@ fn merge_backup(
         .inspect_err(|_| print_earlier_backups(backup_names, &name))?;
 
     let node = TargetNode::connect(&command.connection)?;
-    let snapshots = vec![Snapshot::of_backup(store, backup)];
-    let outcome = merge_snapshots(command, selection, node, &databases, snapshots)?;
+    let sources = open_selected(selection, vec![Snapshot::of_backup(store, backup)])?;
+    check_tags(selection, &sources).inspect_err(|_| print_earlier_backups(backup_names, &name))?;
+
+    let outcome = merge_sources(command, selection, node, &databases, &sources)?;
     outcome.print();
     if !outcome.has_found_anything() {
         print_earlier_backups(backup_names, &name);
@@ -120,34 +124,45 @@ fn merge_directories(
     let databases = selection.databases(&first.manifest)?;
     let measurement_check = selection.check_measurement(snapshots.iter().map(|it| &it.manifest));
 
-    let mut outcome = merge_snapshots(command, selection, node, &databases, snapshots)?;
+    let sources = open_selected(selection, snapshots)?;
+    let tag_check = check_tags(selection, &sources);
+
+    let mut outcome = merge_sources(command, selection, node, &databases, &sources)?;
     outcome.print();
 
     outcome.unread_files += old_node.warn_of_unread_files(&options::repeated_arguments(command));
-    // Otherwise the measurement may be in the files that were just named.
+    // Otherwise the measurement or the tag may be in the files that were just named.
     if outcome.unread_files == 0 {
         measurement_check?;
+        tag_check?;
     }
     Ok(outcome)
 }
 
-fn merge_snapshots(
+fn open_selected(
+    selection: &Selection,
+    snapshots: Vec<Snapshot<'_>>,
+) -> Result<Vec<OpenSnapshot>, CommandError> {
+    snapshots
+        .into_iter()
+        .map(|mut snapshot| {
+            selection.narrow(&mut snapshot.manifest);
+            snapshot.open()
+        })
+        .collect()
+}
+
+fn merge_sources(
     command: &RestoreCommand,
     selection: &Selection,
     mut node: TargetNode,
     databases: &[SelectedDatabase],
-    snapshots: Vec<Snapshot<'_>>,
+    sources: &[OpenSnapshot],
 ) -> Result<MergeOutcome, CommandError> {
-    let mut sources = Vec::new();
-    for mut snapshot in snapshots {
-        selection.narrow(&mut snapshot.manifest);
-        sources.push(snapshot.open()?);
-    }
-
     let mut outcome = MergeOutcome::new(command.merge_options.apply);
     outcome.unread_files = sources.iter().map(|source| source.skipped_files).sum();
 
-    let mut sender = MergeSender::new(&command.connection, &sources, selection)?;
+    let mut sender = MergeSender::new(&command.connection, sources, selection)?;
     for database in databases {
         let name = command.name.as_deref().unwrap_or(&database.source.name);
         let target = node.prepare(database, name, outcome.applies)?;
@@ -155,7 +170,7 @@ fn merge_snapshots(
         outcome.missing_queries.extend(target.missing_queries);
 
         let findings = sender
-            .send_database(&sources, database, &target.name, outcome.applies)
+            .send_database(sources, database, &target.name, outcome.applies)
             .inspect_err(|_| warn_of_interruption(outcome.applies))?;
         for (policy, findings) in findings {
             if outcome.applies {

@@ -131,7 +131,7 @@ pub(super) struct Selection {
     policy: Option<String>,
     measurement: Option<String>,
     /// The accepted values of each tag key.
-    tags: BTreeMap<String, BTreeSet<String>>,
+    pub tags: BTreeMap<String, BTreeSet<String>>,
     pub time: TimeSpan,
 }
 
@@ -316,12 +316,20 @@ fn is_selected(option: Option<&str>, name: &str) -> bool {
 }
 
 fn not_in_source<'a>(kind: &str, name: &str, names: impl Iterator<Item = &'a str>) -> CommandError {
+    format!(
+        "the source has no {kind} {name:?}{}",
+        describe_choice(names)
+    )
+    .into()
+}
+
+/// The end of a sentence that says that the source lacks a name. `names` are those that it has.
+pub(super) fn describe_choice<'a>(names: impl Iterator<Item = &'a str>) -> String {
     let names: BTreeSet<&str> = names.collect();
     let listed: Vec<&str> = names.iter().copied().take(MAX_LISTED_NAMES).collect();
-    let choice = match names.len() - listed.len() {
+    match names.len() - listed.len() {
         0 if listed.is_empty() => ", and no other either".to_string(),
         0 => format!(": choose one of {listed:?}"),
         more => format!(": choose one of {listed:?} and {more} more"),
-    };
-    format!("the source has no {kind} {name:?}{choice}").into()
+    }
 }
