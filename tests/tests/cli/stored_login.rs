@@ -7,8 +7,9 @@ use std::process::Command;
 use std::sync::mpsc;
 
 use process_tests::http_faults::HttpFaultProxy;
-use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND};
+use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND, SelfSignedCert};
 use process_tests::manual::IsolatedShell;
+use process_tests::node::quote_path;
 use process_tests::{Node, Sandbox, tools};
 
 use crate::influx::assert_failure;
@@ -445,6 +446,36 @@ fn login_asks_on_a_terminal_and_stores_only_what_the_node_accepts() {
     for expected in ["logged out\n", "not logged in\n"] {
         assert_eq!(tools::run(&mut command(&sandbox, &["logout"])), expected);
     }
+}
+
+#[test]
+fn second_login_on_a_terminal_offers_the_saved_address_and_keeps_its_certificate() {
+    let (mut sandbox, node) = start_secured_node();
+    node.stop();
+    let tls = SelfSignedCert::new(sandbox.path());
+    sandbox.set("server", "tls_enabled", "true");
+    sandbox.set("server", "tls_cert_path", &quote_path(&tls.certificate));
+    sandbox.set("server", "tls_key_path", &quote_path(&tls.key));
+    let node = sandbox.start();
+    let url = format!("https://localhost:{}/", node.port());
+    tools::run(
+        command(&sandbox, &["login", "--url", &url, "--user=admin", "--ca"])
+            .arg(&tls.certificate)
+            .env("HYPERBYTEDB_PASSWORD", "secret"),
+    );
+
+    let mut terminal = Terminal::open(&sandbox, &["login", "--user=admin"]);
+    terminal.expect(&[&format!("address [{url}]")]);
+    terminal.press("\r", &[]);
+    terminal.enter_password("secret", &["as admin"]);
+    assert_eq!(terminal.exit_code(), Some(0));
+    tools::run(&mut command(&sandbox, &["query", "SHOW USERS"]));
+
+    // It would wait for a password if it asked for one before it has reached the node.
+    node.stop();
+    let mut terminal = Terminal::open(&sandbox, &["login", "--user=admin", "--url", &url]);
+    terminal.expect(&["does not respond"]);
+    assert_eq!(terminal.exit_code(), Some(4));
 }
 
 #[test]

@@ -126,6 +126,12 @@ pub fn take_address() -> Result<Option<Url>, InvalidLoginError> {
     Ok(Some(login.url.clone()))
 }
 
+/// The login that a new one would replace. One that does not parse counts as none, since logging in again mends it.
+#[must_use]
+pub fn previous() -> Option<&'static StoredLogin> {
+    address_source().ok().flatten().map(|login| &login.stored)
+}
+
 /// Returns `url`, the address of the node on this machine, unless the login is for this very node. It then returns
 /// the login's address, which has the right scheme and a host that fits the certificate.
 #[must_use]

@@ -34,7 +34,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Health checks, backups and restores ignore a saved address of another node, and still use the node on this machine.
 #[derive(Debug, Clone, Args)]
 pub struct LoginCommand {
-    /// URL of the node, or its HOST:PORT (default: the node of --config, or else 127.0.0.1:8086, with HTTPS if --ca is given)
+    /// URL of the node, or its HOST:PORT (default: the node of --config, the saved address on a terminal, or else 127.0.0.1:8086, with HTTPS if --ca is given)
     #[arg(long, env = "HYPERBYTEDB_URL", hide_env_values = true, value_parser = parse_database_url)]
     url: Option<Url>,
     /// PEM file with the node's CA or its own certificate. Only its path is saved, so do not move the file
@@ -103,7 +103,7 @@ fn log_in(command: &LoginCommand, config: Option<&Path>) -> Result<(), CommandEr
     let (address, ca) = command.find_address(config)?;
     let ca = ca.map(std::path::absolute).transpose()?;
 
-    let mut credentials = command.find_credentials(&address)?;
+    let given = command.find_credentials(&address)?;
     let url = Connection::from_url(&address, None)?.redacted_url();
     let ca_name = ca.as_ref().map(|path| path.to_string_lossy().into_owned());
     let anonymous = Connection::from_url(&url, ca_name)?.without_stored_login();
@@ -111,7 +111,14 @@ fn log_in(command: &LoginCommand, config: Option<&Path>) -> Result<(), CommandEr
         return Err(LoginError::CaWithoutTls(url).into());
     }
 
-    let outcome = if requires_credentials(&anonymous)? {
+    // Nobody should type a password for an address that does not answer.
+    let is_secured = requires_credentials(&anonymous)?;
+    let mut credentials = match given {
+        Some(Credentials::Password { user, password }) => Some(with_password(user, password)?),
+        other => other,
+    };
+
+    let outcome = if is_secured {
         let credentials = match &mut credentials {
             Some(given) => given,
             missing => missing.insert(command.ask_for_credentials()?),
@@ -157,18 +164,35 @@ impl LoginCommand {
             None => (None, None),
         };
 
-        let default = match self.ca {
-            Some(_) => DEFAULT_URL.replace("http:", "https:"),
-            None => DEFAULT_URL.to_string(),
-        };
-        let address = match self.url.as_ref().map(Url::to_string).or(configured_url) {
-            Some(address) => address,
-            None => ask(&format!("address [{default}]: "))?.unwrap_or(default),
-        };
-        Ok((address, self.ca.clone().or(certificate.map(PathBuf::from))))
+        let ca = self.ca.clone().or(certificate.map(PathBuf::from));
+        if let Some(address) = self.url.as_ref().map(Url::to_string).or(configured_url) {
+            return Ok((address, ca));
+        }
+
+        let default = self.default_address();
+        let address = ask(&format!("address [{default}]: "))?.unwrap_or(default);
+        // Logging in again is the remedy for a saved certificate that is gone.
+        let saved_ca = login::previous()
+            .filter(|previous| previous.url == address)
+            .and_then(|previous| previous.ca.clone())
+            .filter(|path| path.exists());
+        Ok((address, ca.or(saved_ca)))
     }
 
-    /// The credentials for which the options or the address name a user or a token.
+    /// A script does not see the address, so it must not send its credentials to a saved one of another node.
+    fn default_address(&self) -> String {
+        let address = match login::previous() {
+            Some(previous) if is_interactive() => previous.url.clone(),
+            _ => login::local_address(DEFAULT_URL.to_string()),
+        };
+
+        match address.strip_prefix("http:") {
+            Some(rest) if self.ca.is_some() => format!("https:{rest}"),
+            _ => address,
+        }
+    }
+
+    /// The credentials for which the options or the address name a user or a token. The password may still be empty.
     fn find_credentials(&self, address: &str) -> Result<Option<Credentials>, CommandError> {
         if let Some(path) = &self.token_file {
             let token = read_secret_file(path).map_err(file_error(path))?;
@@ -182,9 +206,7 @@ impl LoginCommand {
         let given = Connection::from_url(address, None)?
             .with_credentials(self.user.clone(), password)
             .given_credentials();
-        Ok(given
-            .map(|(user, password)| with_password(user, password))
-            .transpose()?)
+        Ok(given.map(|(user, password)| Credentials::Password { user, password }))
     }
 
     fn ask_for_credentials(&self) -> Result<Credentials, CommandError> {
