@@ -15,6 +15,7 @@
 //! | `quote.rs`, `duration.rs`, `period.rs`, `time_literal.rs` | literals |
 //! | `normalise.rs` | fingerprints of statements, redaction of passwords |
 //! | `walk.rs`, `columns.rs`, `interval.rs` | queries on the tree |
+//! | `functions.rs` | what the functions do at the edges of an interval |
 //! | `reduce/` | constant folding |
 //! | `time_range.rs` | splits a condition into a time range and the rest |
 //! | `validate/` | checks a `SELECT` before it is planned |
@@ -24,6 +25,7 @@ mod chain;
 mod columns;
 mod depth;
 mod duration;
+mod functions;
 mod interval;
 mod lexer;
 mod normalise;
@@ -46,6 +48,7 @@ pub use chain::MAX_EXPR_DEPTH;
 pub use columns::column_names;
 pub use depth::ensure_stack;
 pub use duration::{DurationError, format_duration, parse_duration};
+pub use functions::{FunctionFacts, Reach};
 pub use interval::{Interval, IntervalError, MEAN_MONTH_NANOS};
 pub use lexer::Position;
 pub use normalise::{normalise, redact_passwords};
@@ -56,7 +59,6 @@ pub use parser::{
 };
 pub use period::Period;
 pub use quote::{ident_needs_quotes, quote_ident, quote_string};
-pub use reduce::math::MATH_FUNCTIONS;
 pub use reduce::{reduce, reduce_dimension, reduce_field};
 pub use time_literal::{TIME_MAX, TIME_MIN, find_zone, set_local_zone};
 pub use time_range::{ConditionError, TimeRange, split_condition};

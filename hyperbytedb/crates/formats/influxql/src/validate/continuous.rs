@@ -1,31 +1,10 @@
 //! Checks the `SELECT` of a continuous query that follows series. Its runs overlap and differ in length, so the result of
 //! an interval must not depend on which other intervals are computed with it.
 
-use super::{Result, ValidateError, is_math_function, validate_select};
-use crate::ast::{Expr, Fill, SelectStatement, Source};
+use super::{Result, ValidateError, validate_select};
+use crate::ast::{Fill, SelectStatement, Source};
 use crate::depth::ensure_stack;
-
-/// The functions that give each interval one result, without using those of other intervals. `integral` is one of them
-/// only under `fill(hold, …)`.
-const INTERVAL_FUNCTIONS: &[&str] = &[
-    "count",
-    "count_hll",
-    "distinct",
-    "first",
-    "increase",
-    "last",
-    "max",
-    "mean",
-    "median",
-    "min",
-    "mode",
-    "percentile",
-    "spread",
-    "stddev",
-    "sum",
-    "sum_hll",
-    "time_held",
-];
+use crate::functions::Reach;
 
 /// Checks that a `SELECT` can be that of a continuous query. As in InfluxDB, an ordinary statement is accepted even if
 /// its runs will fail.
@@ -63,7 +42,10 @@ fn following_feature_of_subqueries(select: &SelectStatement) -> Option<&'static 
 
 /// The part of a statement that makes its intervals depend on each other, and what to do instead.
 fn find_obstacle(select: &SelectStatement) -> Option<String> {
-    if let Some(function) = find_transformation(select) {
+    // A later run could not replace a result that has the time of a point.
+    let transformation = select
+        .find_function(|facts| facts.reach == Reach::WholeRange || facts.keeps_times_of_points);
+    if let Some(function) = transformation {
         let remedy = match function {
             "integral" => "add fill(hold, limit), or move it to another continuous query",
             _ => "store the totals, and apply it when you query them",
@@ -79,25 +61,6 @@ fn find_obstacle(select: &SelectStatement) -> Option<String> {
     } else {
         None
     }
-}
-
-fn find_transformation(select: &SelectStatement) -> Option<&str> {
-    let is_per_interval = |name: &str| {
-        let is_held_integral = name == "integral" && matches!(select.fill, Fill::Hold { .. });
-        INTERVAL_FUNCTIONS.contains(&name) || is_math_function(name) || is_held_integral
-    };
-
-    let mut found = None;
-    for field in &select.fields {
-        field.expr.walk(&mut |part| {
-            if let Expr::Call { name, .. } = part
-                && !is_per_interval(name)
-            {
-                found.get_or_insert(name.as_str());
-            }
-        });
-    }
-    found
 }
 
 #[cfg(test)]

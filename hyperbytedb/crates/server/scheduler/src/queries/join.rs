@@ -3,30 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use influxql::MATH_FUNCTIONS;
+use influxql::Reach;
 use influxql::ast::{Expr, Fill, SelectStatement, Source};
 use query::scan::Percent;
 
 use super::schedule::Schedule;
-
-/// The functions whose result depends only on the points of one interval.
-const AGGREGATES: &[&str] = &[
-    "bottom",
-    "count",
-    "distinct",
-    "first",
-    "last",
-    "max",
-    "mean",
-    "median",
-    "min",
-    "mode",
-    "percentile",
-    "spread",
-    "stddev",
-    "sum",
-    "top",
-];
 
 /// Returns true if the query's scheduled runs can be replaced by a single statement that spans all of their intervals,
 /// and leaves the empty ones unfilled. This requires that the statement writes the same points as the runs would.
@@ -39,18 +20,15 @@ pub fn can_combine_runs(select: &SelectStatement, schedule: &Schedule) -> bool {
 
     let limits = [select.limit, select.offset, select.slimit, select.soffset];
     let is_measurement = |source: &Source| matches!(source, Source::Measurement(_));
-    let fields = || select.fields.iter().map(|field| &field.expr);
     limits == [0; 4]
         && select.sources.iter().all(is_measurement)
-        && !fields().any(|field| field.any(reads_other_intervals) || field.any(may_end_output))
+        && !select.has_function(|facts| facts.reach == Reach::WholeRange || facts.is_random)
+        && !select
+            .fields
+            .iter()
+            .any(|field| field.expr.any(may_end_output))
         && (!fills_empty_intervals(select)
             || !schedule.covers_earlier_intervals() && has_one_field(select))
-}
-
-/// Returns true for a function whose result also depends on other intervals.
-fn reads_other_intervals(expr: &Expr) -> bool {
-    let is_per_interval = |name: &str| AGGREGATES.contains(&name) || MATH_FUNCTIONS.contains(&name);
-    matches!(expr, Expr::Call { name, .. } if !is_per_interval(name))
 }
 
 /// Returns true for a percentile that an interval with few points lacks. As in InfluxDB, the output may end there.
@@ -68,11 +46,10 @@ fn may_end_output(expr: &Expr) -> bool {
 
 /// Returns true if the statement can write values for intervals without points.
 fn fills_empty_intervals(select: &SelectStatement) -> bool {
-    let is_count = |expr: &Expr| matches!(expr, Expr::Call { name, .. } if name == "count");
     match select.fill {
         Fill::None => false,
-        // An empty interval has a count of 0. All other functions return null, which is not written.
-        Fill::Null => select.fields.iter().any(|field| field.expr.any(is_count)),
+        // Null is not written.
+        Fill::Null => select.has_function(|facts| facts.counts_empty_intervals),
         Fill::Number(_) | Fill::Previous | Fill::Linear | Fill::Hold { .. } => true,
     }
 }
@@ -128,6 +105,8 @@ mod tests {
             ("count(v), mean(v)", true, false),
             ("count(v), mean(w)", false, false),
             ("count(*)", false, false),
+            ("count_hll(sum_hll(v))", true, true),
+            ("sample(v, 2)", false, false),
             ("derivative(mean(v))", false, false),
             ("percentile(v, 95)", true, true),
             ("percentile(v, 5)", false, false),

@@ -7,7 +7,7 @@ use correction_protocol::ContinuousQueryDescription;
 use influxql::ast::{
     Expr, Fill, Measurement, MeasurementName, SelectStatement, Source, Statement, WildcardKind,
 };
-use influxql::{MATH_FUNCTIONS, TIME_MAX, TIME_MIN, parse_statement, quote_ident};
+use influxql::{Reach, TIME_MAX, TIME_MIN, parse_statement, quote_ident};
 use points::TimeSpan;
 
 use crate::node::rfc3339;
@@ -15,31 +15,6 @@ use crate::statement::{SourcePattern, compile_regex};
 
 pub const HOUR_NS: i64 = 3_600_000_000_000;
 const LONGEST_MONTH_NS: i64 = 31 * 24 * HOUR_NS;
-
-/// The result of these depends only on the points of its own interval.
-const LOCAL_AGGREGATES: [&str; 16] = [
-    "bottom",
-    "count",
-    "distinct",
-    "first",
-    "last",
-    "max",
-    "mean",
-    "median",
-    "min",
-    "mode",
-    "percentile",
-    "sample",
-    "spread",
-    "stddev",
-    "sum",
-    "top",
-];
-
-/// These store each result at the time of its point.
-const SELECTORS: [&str; 3] = ["bottom", "sample", "top"];
-/// These give no result for some values.
-const FILTERS: [&str; 2] = ["non_negative_derivative", "non_negative_difference"];
 
 /// A retention policy of any database.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -118,8 +93,8 @@ impl<'a> RollUp<'a> {
             self.reach_after_ns = i64::MAX;
         }
 
-        self.has_selector |= calls_any(select, &SELECTORS);
-        self.has_filter |= calls_any(select, &FILTERS);
+        self.has_selector |= select.has_function(|facts| facts.keeps_times_of_points);
+        self.has_filter |= select.has_function(|facts| facts.leaves_out_values);
         if let Some(condition) = &select.condition {
             condition.walk(&mut |part| {
                 if let Expr::VarRef { name, .. } = part
@@ -261,20 +236,6 @@ fn longest_interval_ns(select: &SelectStatement) -> i64 {
 }
 
 fn depends_on_other_intervals(select: &SelectStatement) -> bool {
-    let is_local = |name: &str| LOCAL_AGGREGATES.contains(&name) || MATH_FUNCTIONS.contains(&name);
-    let reaches_out = |part: &Expr| matches!(part, Expr::Call { name, .. } if !is_local(name));
-
-    matches!(
-        select.fill,
-        Fill::Previous | Fill::Linear | Fill::Hold { .. }
-    ) || select
-        .fields
-        .iter()
-        .any(|field| field.expr.any(reaches_out))
-}
-
-fn calls_any(select: &SelectStatement, functions: &[&str]) -> bool {
-    let is_call =
-        |part: &Expr| matches!(part, Expr::Call { name, .. } if functions.contains(&name.as_str()));
-    select.fields.iter().any(|field| field.expr.any(is_call))
+    matches!(select.fill, Fill::Previous | Fill::Linear)
+        || select.has_function(|facts| facts.reach != Reach::OwnInterval)
 }

@@ -104,6 +104,23 @@ fn total_of_a_meter_is_computed_from_the_interval_before_and_without_an_end() {
 }
 
 #[test]
+fn backfill_has_an_end_only_if_no_result_depends_on_other_intervals() {
+    for (fields, fill, has_end) in [
+        ("count_hll(sum_hll(v))", "null", true),
+        ("round(sample(v, 2))", "none", true),
+        ("mean(v)", "previous", false),
+        ("mean(v)", "hold, 1d", false),
+        ("integral(v)", "null", false),
+    ] {
+        let select = format!("{fields} INTO d.old.n FROM d.raw.m GROUP BY time(1h) fill({fill})");
+
+        let advice = advice_after(SCALE, &database(&[&select]));
+
+        assert_eq!(advice.backfills[0].contains("time <="), has_end, "{select}");
+    }
+}
+
+#[test]
 fn rename_is_repeated_for_each_target_that_has_the_tag_even_in_another_database() {
     let description = database(&[
         TOTALS,
