@@ -14,6 +14,7 @@ mod first_last;
 mod group_listing;
 mod groups;
 mod limit;
+mod merging;
 mod nearest_rows;
 mod page_filter;
 mod pieces;

@@ -14,11 +14,12 @@ use storage::simd::position_of_extreme;
 use storage::{BlockValues, SeriesId};
 
 use super::entries::Entries;
+use super::merging::{Merge, MergeAny};
 use super::{statistics, sums};
 use crate::scan::{AggregateCall, AggregateFunction, SelectorRule};
 
 /// Accumulates one aggregate.
-pub trait Accumulator: Send {
+pub trait Accumulator: MergeAny + Send {
     /// Announces the series to which the next rows belong.
     fn begin_series(&mut self, _series: SeriesId) {}
     /// Makes room for this many slots at once, which spares the copies of growing.
@@ -36,8 +37,6 @@ pub trait Accumulator: Send {
         let times = blocks.times.as_deref().unwrap_or(starts);
         self.update(slot, &Entries::dense(&blocks.values, times), range);
     }
-    /// Merges the state of another accumulator; its slot `i` becomes `slots[i]`.
-    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]);
     /// Returns the results of the slots in the given order. With `with_time`, a column of times follows the values,
     /// unless [`Accumulator::second_pass`] finds the times in a second pass.
     fn finish(&mut self, order: &[usize], with_time: bool) -> Vec<ArrayRef>;
@@ -53,7 +52,6 @@ pub trait Accumulator: Send {
     fn second_pass(&mut self, _descending: bool) -> Option<AccumulatorFactory> {
         None
     }
-    fn as_any(&self) -> &dyn std::any::Any;
 }
 
 /// Creates accumulators with the same slot numbers as the original one.
@@ -132,22 +130,18 @@ impl Accumulator for CountAccumulator {
         *slot_mut(&mut self.0, slot) += blocks.counts[range].iter().sum::<i64>();
     }
 
-    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<CountAccumulator>() {
-            for (count, slot) in other.0.iter().zip(slots) {
-                *slot_mut(&mut self.0, *slot) += count;
-            }
-        }
-    }
-
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
         let counts = order.iter().map(|slot| self.0.get(*slot).copied());
         let counts = counts.map(|count| count.filter(|count| *count > 0));
         vec![Arc::new(counts.collect::<Int64Array>())]
     }
+}
 
-    fn as_any(&self) -> &dyn std::any::Any {
-        self
+impl Merge for CountAccumulator {
+    fn merge_same(&mut self, other: &Self, slots: &[usize]) {
+        for (count, slot) in other.0.iter().zip(slots) {
+            *slot_mut(&mut self.0, *slot) += count;
+        }
     }
 }
 
@@ -319,16 +313,6 @@ impl<P: SelectorType> Accumulator for SelectorAccumulator<P> {
         }
     }
 
-    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<SelectorAccumulator<P>>() {
-            for (point, slot) in other.points.iter().zip(slots) {
-                if let Some((time, value)) = point {
-                    self.offer(*slot, *time, value.clone());
-                }
-            }
-        }
-    }
-
     fn finish(&mut self, order: &[usize], with_time: bool) -> Vec<ArrayRef> {
         let point = |slot: &usize| self.points.get(*slot).cloned().flatten();
         let values = P::array(
@@ -349,8 +333,14 @@ impl<P: SelectorType> Accumulator for SelectorAccumulator<P> {
         // `finish` copies the texts.
         2 * self.heap_bytes
     }
+}
 
-    fn as_any(&self) -> &dyn std::any::Any {
-        self
+impl<P: SelectorType> Merge for SelectorAccumulator<P> {
+    fn merge_same(&mut self, other: &Self, slots: &[usize]) {
+        for (point, slot) in other.points.iter().zip(slots) {
+            if let Some((time, value)) = point {
+                self.offer(*slot, *time, value.clone());
+            }
+        }
     }
 }

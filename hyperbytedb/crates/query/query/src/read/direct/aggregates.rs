@@ -403,7 +403,7 @@ impl PartialAggregate {
             .map(|(group, start)| self.slots.slot(*group, *start))
             .collect();
         for (target, source) in self.accumulators.iter_mut().zip(&other.accumulators) {
-            target.merge(source.as_ref(), &slots);
+            target.merge(source.as_ref(), &slots)?;
         }
         drop(other);
         self.reserve()

@@ -1,6 +1,5 @@
 //! Aggregates that depend on the distribution of a slot's values.
 
-use std::any::Any;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -11,6 +10,7 @@ use points::FieldType;
 use super::accumulate::{Accumulator, AccumulatorFactory, slot_mut};
 use super::distribution::{NumericValue, ValueDistribution};
 use super::entries::Entries;
+use super::merging::Merge;
 use crate::scan::{AggregateCall, AggregateFunction, Percent};
 
 /// The statistic to compute.
@@ -109,14 +109,6 @@ impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for DistributionAc
         });
     }
 
-    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<Self>() {
-            for (distribution, slot) in other.slots.iter().zip(slots) {
-                slot_mut(&mut self.slots, *slot).merge_from(distribution);
-            }
-        }
-    }
-
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
         vec![match self.statistic {
             DistributionStatistic::Median => {
@@ -166,9 +158,13 @@ impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for DistributionAc
             })
         }))
     }
+}
 
-    fn as_any(&self) -> &dyn Any {
-        self
+impl<T: ArrowPrimitiveType<Native: NumericValue>> Merge for DistributionAccumulator<T> {
+    fn merge_same(&mut self, other: &Self, slots: &[usize]) {
+        for (distribution, slot) in other.slots.iter().zip(slots) {
+            slot_mut(&mut self.slots, *slot).merge_from(distribution);
+        }
     }
 }
 
@@ -200,14 +196,6 @@ impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for TimeAccumulato
         });
     }
 
-    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<Self>() {
-            for (times, slot) in other.slots.iter().zip(slots) {
-                slot_mut(&mut self.slots, *slot).extend_from_slice(times);
-            }
-        }
-    }
-
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
         let mut time = |slot: &usize| {
             let (_, rank) = self.targets.get(*slot).copied().flatten()?;
@@ -227,9 +215,13 @@ impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for TimeAccumulato
     fn bytes(&self) -> usize {
         self.slots.iter().map(|times| times.capacity() * 8).sum()
     }
+}
 
-    fn as_any(&self) -> &dyn Any {
-        self
+impl<T: ArrowPrimitiveType<Native: NumericValue>> Merge for TimeAccumulator<T> {
+    fn merge_same(&mut self, other: &Self, slots: &[usize]) {
+        for (times, slot) in other.slots.iter().zip(slots) {
+            slot_mut(&mut self.slots, *slot).extend_from_slice(times);
+        }
     }
 }
 
@@ -310,16 +302,6 @@ impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for StddevAccumula
         });
     }
 
-    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<Self>() {
-            for (moments, slot) in other.slots.iter().zip(slots) {
-                if moments.count > 0.0 {
-                    slot_mut(&mut self.slots, *slot).add(*moments);
-                }
-            }
-        }
-    }
-
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
         let deviation = |slot: &usize| {
             let moments = self
@@ -337,9 +319,15 @@ impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for StddevAccumula
     fn is_order_independent(&self) -> bool {
         false
     }
+}
 
-    fn as_any(&self) -> &dyn Any {
-        self
+impl<T: ArrowPrimitiveType<Native: NumericValue>> Merge for StddevAccumulator<T> {
+    fn merge_same(&mut self, other: &Self, slots: &[usize]) {
+        for (moments, slot) in other.slots.iter().zip(slots) {
+            if moments.count > 0.0 {
+                slot_mut(&mut self.slots, *slot).add(*moments);
+            }
+        }
     }
 }
 

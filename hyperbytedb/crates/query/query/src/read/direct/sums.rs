@@ -1,7 +1,6 @@
 //! Accumulators for `sum` and `mean`. They differ in how they add integers: a sum wraps, as in InfluxDB, while a mean
 //! adds in 128 bits.
 
-use std::any::Any;
 use std::marker::PhantomData;
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,6 +13,7 @@ use storage::BlockValues;
 
 use super::accumulate::{Accumulator, slot_mut};
 use super::entries::Entries;
+use super::merging::Merge;
 use crate::exact_sum::{self, Integer};
 
 /// Creates the accumulator for the `sum` of a numeric field.
@@ -158,16 +158,6 @@ impl<F: SumFunction> Accumulator for SumAccumulator<F> {
         }
     }
 
-    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<Self>() {
-            for ((total, count), slot) in other.0.iter().zip(slots) {
-                if *count > 0 {
-                    self.add(*slot, *total, *count);
-                }
-            }
-        }
-    }
-
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
         let state = |slot: &usize| self.0.get(*slot).copied().filter(|(_, count)| *count > 0);
         vec![F::results(order.iter().map(state))]
@@ -176,8 +166,14 @@ impl<F: SumFunction> Accumulator for SumAccumulator<F> {
     fn is_order_independent(&self) -> bool {
         F::Input::DATA_TYPE.is_integer()
     }
+}
 
-    fn as_any(&self) -> &dyn Any {
-        self
+impl<F: SumFunction> Merge for SumAccumulator<F> {
+    fn merge_same(&mut self, other: &Self, slots: &[usize]) {
+        for ((total, count), slot) in other.0.iter().zip(slots) {
+            if *count > 0 {
+                self.add(*slot, *total, *count);
+            }
+        }
     }
 }

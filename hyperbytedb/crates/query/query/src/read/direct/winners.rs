@@ -3,7 +3,6 @@
 //! The selector runs over whole groups, and remembers only the series of each winner. The caller then reads these few
 //! series as it would have read all, so the rules for the result's rows and columns stay in one place.
 
-use std::any::Any;
 use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,6 +16,7 @@ use storage::{ReadView, SeriesId, SeriesIndex, SeriesSet, Table};
 use super::accumulate::{Accumulator, slot_mut};
 use super::aggregates::{aggregate_with, count_windows};
 use super::entries::Entries;
+use super::merging::Merge;
 use super::units::ScanUnits;
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -215,24 +215,20 @@ impl Accumulator for WinnerAccumulator {
         }
     }
 
-    fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
-        if let Some(other) = other.as_any().downcast_ref::<Self>() {
-            for (leader, slot) in other.leaders.iter().zip(slots) {
-                if let Some(leader) = leader {
-                    self.offer(*slot, *leader);
-                }
-            }
-        }
-    }
-
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
         let leader = |slot: &usize| self.leaders.get(*slot).copied().flatten();
         let series = order.iter().map(|slot| leader(slot).map(|it| it.series));
         vec![Arc::new(series.collect::<UInt32Array>())]
     }
+}
 
-    fn as_any(&self) -> &dyn Any {
-        self
+impl Merge for WinnerAccumulator {
+    fn merge_same(&mut self, other: &Self, slots: &[usize]) {
+        for (leader, slot) in other.leaders.iter().zip(slots) {
+            if let Some(leader) = leader {
+                self.offer(*slot, *leader);
+            }
+        }
     }
 }
 

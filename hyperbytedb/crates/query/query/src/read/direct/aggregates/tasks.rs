@@ -179,7 +179,7 @@ impl AggregatePlan<'_> {
             && let ScanUnit::File(file) = unit
             && let Some(known_counts) = counts::count_file_part(units, view, file, &partial.fields)?
         {
-            self.add_known_counts(partial, &known_counts);
+            self.add_known_counts(partial, &known_counts)?;
             return match known_counts.uncounted {
                 Some(rest) => {
                     self.read_and_aggregate(partial, view, &ScanUnit::File(rest), units, context)
@@ -204,7 +204,11 @@ impl AggregatePlan<'_> {
     }
 
     /// Adds the row counts from a file footer to the accumulators.
-    fn add_known_counts(&self, partial: &mut PartialAggregate, known_counts: &KnownCounts) {
+    fn add_known_counts(
+        &self,
+        partial: &mut PartialAggregate,
+        known_counts: &KnownCounts,
+    ) -> Result<(), QueryError> {
         let start = self.scan.time.first;
         let mut slots = Vec::new();
         let mut rows = Vec::new();
@@ -221,9 +225,10 @@ impl AggregatePlan<'_> {
             .zip(&known_counts.has_values)
         {
             if *has_values {
-                accumulator.merge(from_counts(rows.clone()).as_ref(), &slots);
+                accumulator.merge(from_counts(rows.clone()).as_ref(), &slots)?;
             }
         }
+        Ok(())
     }
 
     pub(super) fn aggregate_rows(
