@@ -21,7 +21,7 @@ import { Results } from '../parts/results'
 import { DatabaseSelect, PolicySelect, useDatabase } from '../parts/target'
 import type { Progress } from '../result/run'
 import { link } from '../route'
-import { useAccess } from '../server/access'
+import { DASHBOARDS_DATABASE, useAccess } from '../server/access'
 import { choicesAt } from '../server/choices'
 import { fluxChoicesAt } from '../server/flux-choices'
 import { sqlChoicesAt } from '../server/sql-choices'
@@ -148,6 +148,7 @@ function Settings({
 }: PartProps & { databases: string[] }): JSX.Element {
   const language = languageOf(draft)
   const selection = activeSelection(draft)
+  const listed = databases.filter((name) => name !== DASHBOARDS_DATABASE)
   const choose = (change: QuerySpec): void => void session.choose({ db: database || undefined, ...change })
   const chooseLanguage = (chosen: Language): void => {
     rememberLanguage(chosen)
@@ -159,7 +160,7 @@ function Settings({
   }
   return (
     <div class="tools settings">
-      <DatabaseSelect database={database} all={databases} onChange={(db): void => void session.chooseDatabase(db)} />
+      <DatabaseSelect database={database} all={listed} onChange={(db): void => void session.chooseDatabase(db)} />
       {/* A typed SQL statement or Flux script names its policy itself. */}
       {(language === 'influxql' || selection) && (
         <PolicySelect database={database} policy={draft.rp ?? ''} onChange={(rp): void => choose({ rp })} />

@@ -12,7 +12,7 @@ import { SourcePicker } from '../parts/import-source'
 import { Page } from '../parts/page'
 import { DatabaseSelect, PolicySelect, useDatabase } from '../parts/target'
 import { go, route } from '../route'
-import { DASHBOARDS_DATABASE, useAccess } from '../server/access'
+import { INTERNAL_DATABASE, isSystemDatabase, useAccess } from '../server/access'
 import { type Destination, importFile, type Source } from '../server/import'
 import { createDatabase } from '../server/new-database'
 
@@ -20,9 +20,7 @@ interface Props {
   parameters: { db?: string; rp?: string }
 }
 
-const INTERNAL = '_internal'
-
-const takesPoints = (database: string): boolean => database !== INTERNAL && database !== DASHBOARDS_DATABASE
+const takesPoints = (database: string): boolean => !isSystemDatabase(database)
 
 /**
  * The destination in the address, or else the one of the draft, or else the database that was chosen last. `databases`
@@ -73,7 +71,7 @@ export function Write({ parameters }: Props): JSX.Element {
   )
   return (
     <Page title="Write" tools={tools}>
-      {isNew || (db && db !== INTERNAL && access.canWrite(db)) ? (
+      {isNew || (db && db !== INTERNAL_DATABASE && access.canWrite(db)) ? (
         <Importer destination={isNew ? undefined : { db, rp }} existing={databases} onCreated={onCreated} />
       ) : (
         <p class="problem" role="alert">

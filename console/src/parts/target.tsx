@@ -1,7 +1,7 @@
 import { useEffect } from 'preact/hooks'
 import { STATE_BUCKET } from '../alerts/script'
 import { useLoaded } from '../loaded'
-import { DASHBOARDS_DATABASE, useAccess } from '../server/access'
+import { isSystemDatabase, useAccess } from '../server/access'
 import { loadPolicies } from '../server/policies'
 import { Shared, useShared } from '../shared'
 
@@ -15,7 +15,7 @@ const latest = new Shared('')
 export function useDatabase(given: string | undefined, privilege: 'read' | 'write' = 'read') {
   const remembered = useShared(latest)
   const databases = useAccess().databases.flatMap((access) => (access[privilege] ? [access.name] : []))
-  const candidates = databases.filter((name) => name !== '_internal' && name !== DASHBOARDS_DATABASE)
+  const candidates = databases.filter((name) => !isSystemDatabase(name))
   // The state of alerts sorts first, but is rarely what somebody looks for.
   const first = candidates.find((name) => name !== STATE_BUCKET) ?? candidates[0] ?? ''
   const database = given || (databases.includes(remembered) ? remembered : first)

@@ -51,6 +51,11 @@ const state = new Shared<SessionState>({})
 
 /** The node keeps the dashboards in this database. It is nobody's data, so it is no default and fills no empty node. */
 export const DASHBOARDS_DATABASE = '_dashboards'
+/** InfluxDB keeps its statistics in this database. */
+export const INTERNAL_DATABASE = '_internal'
+
+/** Whether a server fills the database by itself. */
+export const isSystemDatabase = (name: string): boolean => name === INTERNAL_DATABASE || name === DASHBOARDS_DATABASE
 
 export const isSignedOut = ({ error }: SessionState): boolean => hasStatus(error, 401)
 

@@ -53,6 +53,11 @@ export const chart_of_each_language_becomes_a_cell_that_follows_the_range = (bro
     await go(page, 'schema')
     await page.reload()
     notEqual(await setting(page, 'Database').inputValue(), '_dashboards')
+
+    await go(page, 'query')
+    await page.reload()
+    await setting(page, 'Database').waitFor()
+    equal(await setting(page, 'Database').locator('option[value="_dashboards"]').count(), 0)
   })
 
 export const cells_are_changed_by_keyboard_and_keep_the_options_that_the_page_does_not_know = (browser, node) =>

@@ -249,7 +249,7 @@ fn list(
         let databases = schema
             .databases
             .values()
-            .filter(|database| database.name != auth::DASHBOARDS_DATABASE);
+            .filter(|database| system_databases::has_buckets(&database.name));
         let policies = databases.flat_map(|database| {
             let policies = database.policies.iter();
             policies.map(move |policy| (database, policy))

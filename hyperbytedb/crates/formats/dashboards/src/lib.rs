@@ -23,9 +23,6 @@ pub use self::template::{Kind, Resource, Template, TemplateError, gather_dashboa
 pub use self::variables::{Definitions, add_used_variables, by_name};
 pub use self::yaml_writer::to_yaml;
 
-/// The database in which a node keeps its dashboards.
-pub const DATABASE: &str = "_dashboards";
-
 /// A JSON object.
 pub type Members = Map<String, Value>;
 

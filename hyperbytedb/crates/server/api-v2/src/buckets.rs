@@ -7,7 +7,7 @@
 //! another.
 
 use api_types::{BucketBody, BucketList, LabelList, Links, RetentionRule, RuleType};
-use auth::{DASHBOARDS_DATABASE, Identity};
+use auth::Identity;
 use services::organization::{new_bucket, split_bucket_name};
 use services::statements::rename_database;
 use storage::{
@@ -208,7 +208,7 @@ fn find_to_change<'a>(
     schema: &'a Schema,
 ) -> Result<Bucket<'a>, ApiError> {
     let bucket = find(id, schema)?;
-    if bucket.database.name == DASHBOARDS_DATABASE && !identity.is_admin() {
+    if !system_databases::has_buckets(&bucket.database.name) && !identity.is_admin() {
         return Err(unauthorized(Action::Write, ResourceType::Buckets, Some(id)));
     }
     Ok(bucket)

@@ -4,7 +4,7 @@ mod import;
 mod json;
 mod store;
 
-use auth::{DASHBOARDS_DATABASE, Identity, generate_id};
+use auth::{Identity, generate_id};
 use dashboards::{Dashboard, to_template};
 use serde_json::{Value, json};
 use storage::{Action, ResourceId, ResourceType};
@@ -26,7 +26,7 @@ type Result<T> = std::result::Result<T, ApiError>;
 #[must_use]
 pub fn may_use(identity: &Identity, action: Action, id: Option<ResourceId>) -> bool {
     identity.can_manage(action, ResourceType::Dashboards, id)
-        || identity.can_use_policy(action, DASHBOARDS_DATABASE, None)
+        || identity.can_use_policy(action, system_databases::DASHBOARDS, None)
 }
 
 /// Adds whether the sender may change the dashboard, because a permission may be for a single one.

@@ -5,7 +5,7 @@
 //! mappings: see [`require_mapping_rights`] and [`require_right_to_unused_name`].
 
 use api_types::{MappingBody, MappingList, MappingResponse};
-use auth::{DASHBOARDS_DATABASE, Identity, generate_id};
+use auth::{Identity, generate_id};
 use services::statements::check_name;
 use storage::{
     Action, Bucket, Database, Mapping, OrganizationChange, OrganizationError, ResourceId,
@@ -33,7 +33,7 @@ fn entries(schema: &Schema) -> impl Iterator<Item = MappingEntry<'_>> {
         .map(|(mapping, bucket)| (mapping.clone(), bucket, false));
     let listed = schema
         .buckets()
-        .filter(|bucket| bucket.database.name != DASHBOARDS_DATABASE);
+        .filter(|bucket| system_databases::has_buckets(&bucket.database.name));
     let implicit = listed.filter_map(|bucket| {
         let mapping = Mapping {
             id: bucket.id(),

@@ -9,7 +9,7 @@ use storage::{
     Schema, TaskOwner, Token, User, Version,
 };
 
-use super::rights::{DASHBOARDS_DATABASE, Rights, privilege_allows};
+use super::rights::{Rights, privilege_allows};
 use super::{CheckedPassword, Forbidden};
 
 /// How a user was authenticated.
@@ -249,7 +249,7 @@ impl Identity {
         let current = self.refreshed(schema);
         let buckets = schema.buckets();
         buckets
-            .filter(|bucket| bucket.database.name != DASHBOARDS_DATABASE)
+            .filter(|bucket| system_databases::has_buckets(&bucket.database.name))
             .filter(|bucket| current.can_use_bucket(Action::Read, bucket))
             .collect()
     }
@@ -362,7 +362,8 @@ impl Identity {
         match self {
             Identity::User(user) if !user.admin => {
                 privilege_allows(user.privileges.get(database), action)
-                    || user.rights.has_all_buckets(action) && database != DASHBOARDS_DATABASE
+                    || user.rights.has_all_buckets(action)
+                        && system_databases::has_buckets(database)
             }
             other => other.is_admin(),
         }

@@ -40,7 +40,7 @@ pub use identity::{AuthenticatedUser, Identity, Login};
 pub use password::{PasswordChecker, hash_password, is_supported_hash, verify_password};
 pub use permit::Permit;
 pub use public_routes::PublicRoutes;
-pub use rights::{DASHBOARDS_DATABASE, Rights};
+pub use rights::Rights;
 pub use scope::{
     RequestNames, Scope, ScopedStatement, default_policy_name, deletes_from_default_bucket,
     is_about_points,

@@ -6,10 +6,6 @@ use storage::{
     Action, Bucket, Permission, PermissionScope, Privilege, ResourceType, Schema, Token, User,
 };
 
-/// The database that contains the dashboards. Permissions for buckets do not cover it, since they would otherwise give what only
-/// the permission for dashboards may give.
-pub const DASHBOARDS_DATABASE: &str = "_dashboards";
-
 /// What an identity may do apart from privileges on whole databases.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rights {
@@ -142,7 +138,7 @@ impl Rights {
     }
 
     fn add_bucket(&mut self, bucket: &Bucket<'_>, action: Action) {
-        if bucket.database.name == DASHBOARDS_DATABASE {
+        if !system_databases::has_buckets(&bucket.database.name) {
             return;
         }
 

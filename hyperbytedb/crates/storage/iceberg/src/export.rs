@@ -13,8 +13,6 @@ use crate::source::{NodeListing, Source, TableName};
 use crate::table::{export_table, may_take_over_from_peer};
 use crate::{IcebergError, Result};
 
-/// InfluxDB's statistics and the node's dashboards, which are exported only on request.
-const SYSTEM_DATABASES: [&str; 2] = ["_internal", dashboards::DATABASE];
 /// During a long run, finished tables appear in the catalog this often.
 const INDEX_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -175,7 +173,7 @@ impl ExportOptions {
     /// `directory` is an encoded name.
     fn selects_database(&self, directory: &str) -> bool {
         if self.databases.is_empty() {
-            return SYSTEM_DATABASES
+            return system_databases::ALL
                 .iter()
                 .all(|name| encode_name(name) != directory);
         }

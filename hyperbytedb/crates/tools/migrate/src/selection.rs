@@ -13,9 +13,6 @@ use storage::{ResourceId, TimeSpan};
 use super::PROBE_DATABASE;
 use super::arguments::option;
 
-/// The database in which InfluxDB keeps its own metrics.
-const INTERNAL_DATABASE: &str = "_internal";
-
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct MigrationSelection {
     /// Database to migrate; may be repeated (default: all except `_internal`). Naming a database that InfluxDB has
@@ -104,7 +101,7 @@ impl MigrationSelection {
             return None;
         }
         let earlier = self.earlier_names.get(database).map(String::as_str);
-        earlier.or((database != INTERNAL_DATABASE).then_some(database))
+        earlier.or(system_databases::is_copied_by_default(database).then_some(database))
     }
 
     /// Returns true if this command line names all of a database, and its copy `target`.

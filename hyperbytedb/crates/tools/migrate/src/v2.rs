@@ -91,7 +91,7 @@ impl V2Source<'_> {
                 || opened_ns.is_some() && database.source_name.is_some()
                 || ids.any(|id| id == MONITORING_BUCKET_ID || self.places.contains_key(&Id(id.0)));
             let is_earlier = |created_ns| opened_ns.is_none_or(|opened_ns| created_ns < opened_ns);
-            let is_system = ["_internal", ::dashboards::DATABASE].contains(&name.as_str());
+            let is_system = system_databases::ALL.contains(&name.as_str());
             !is_own && !is_system && database.created_ns.is_some_and(is_earlier)
         });
         foreign.map(|(name, _)| name.as_str()).collect()

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use auth::Identity;
-use dashboards::{DATABASE, Dashboard};
+use dashboards::Dashboard;
 use parking_lot::{Mutex, MutexGuard};
 use points::{Batch, FieldColumn, Strings, Table, TagSet, TimeSpan, Values};
 use replication::{Duty, SchemaChanger};
@@ -217,7 +217,7 @@ impl DashboardStore {
         self.changes.check_duty(Duty::ReadPoints)?;
 
         let name = TableName {
-            database: DATABASE.to_string(),
+            database: system_databases::DASHBOARDS.to_string(),
             policy: DEFAULT_POLICY.to_string(),
             measurement: MEASUREMENT.to_string(),
         };
@@ -243,7 +243,7 @@ impl DashboardStore {
 
     fn create_database(&self) -> Result<(), ApiError> {
         let has_policy = self.engine.with_schema(|schema| {
-            let database = schema.databases.get(DATABASE)?;
+            let database = schema.databases.get(system_databases::DASHBOARDS)?;
             Some(database.policy(Some(DEFAULT_POLICY)).is_ok())
         });
         let forever = PolicyChange {
@@ -254,12 +254,12 @@ impl DashboardStore {
         let change = match has_policy {
             Some(true) => return Ok(()),
             Some(false) => SchemaChange::CreatePolicy {
-                database: DATABASE.to_string(),
+                database: system_databases::DASHBOARDS.to_string(),
                 name: DEFAULT_POLICY.to_string(),
                 policy: forever,
             },
             None => SchemaChange::CreateDatabase {
-                name: DATABASE.to_string(),
+                name: system_databases::DASHBOARDS.to_string(),
                 policy: Some((DEFAULT_POLICY.to_string(), forever)),
             },
         };
@@ -287,7 +287,7 @@ impl Writer<'_> {
         self.write(marker, DELETED_MARKER.as_bytes())?;
 
         Ok(self.store.changes.apply(&SchemaChange::Delete {
-            database: DATABASE.to_string(),
+            database: system_databases::DASHBOARDS.to_string(),
             policy: Some(DEFAULT_POLICY.to_string()),
             measurements: MeasurementScope::One(MEASUREMENT.to_string()),
             series: SeriesPredicate::Equal(ID_TAG.to_string(), id.to_string()),
@@ -318,8 +318,11 @@ impl Writer<'_> {
 
         // As an import, it is exempt from the limits that an operator has set for measurements, and from subscriptions.
         let policy = Some(DEFAULT_POLICY.to_string());
-        let destination =
-            WriteDestination::new(DATABASE.to_string(), policy, OldNamePolicy::Reject);
+        let destination = WriteDestination::new(
+            system_databases::DASHBOARDS.to_string(),
+            policy,
+            OldNamePolicy::Reject,
+        );
         let write = self
             .store
             .write
@@ -334,13 +337,4 @@ fn write_error(error: WriteError) -> ApiError {
         _ => ErrorCode::Unavailable,
     };
     ApiError::new(code, format!("cannot save the dashboard: {error}"))
-}
-
-#[cfg(test)]
-mod tests {
-    /// The crate `auth` has the name too, since it would otherwise be compiled again whenever a converter changes.
-    #[test]
-    fn rights_guard_the_database_that_has_the_dashboards() {
-        assert_eq!(auth::DASHBOARDS_DATABASE, super::DATABASE);
-    }
 }

@@ -21,9 +21,6 @@ use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
 use crate::wal::Wal;
 
-/// A node fills this database by itself, with its statistics.
-const INTERNAL_DATABASE: &str = "_internal";
-
 /// The number of bytes that are written at once.
 const BATCH_BYTES: usize = 1 << 20;
 
@@ -135,7 +132,7 @@ pub fn has_more_than(config: &EngineConfig, scratch: &Path, manifest: &Manifest)
 
     let is_other = |database: &Database| {
         let mut own = manifest.databases.iter();
-        database.name != INTERNAL_DATABASE && !own.any(|own| own.name == database.name)
+        database.name != system_databases::INTERNAL && !own.any(|own| own.name == database.name)
     };
     Ok(databases.iter().any(is_other))
 }
@@ -149,7 +146,7 @@ fn has_files_of_other_databases(data_dir: &Path, manifest: &Manifest) -> Result<
         .databases
         .iter()
         .map(Database::stored_name)
-        .chain([INTERNAL_DATABASE])
+        .chain([system_databases::INTERNAL])
         .map(|name| format!("{}/", encode_name(name)))
         .collect();
     let is_own = |path: &String| own.iter().any(|directory| path.starts_with(directory));

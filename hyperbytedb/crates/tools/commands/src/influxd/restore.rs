@@ -17,8 +17,6 @@ use crate::backup::{StoredBackup, list_backup_names};
 use crate::restore::{OnDamage, check_name_available, has_database, write_database};
 use crate::store::FileStore;
 
-/// The database of a server's own statistics, which is restored only if `-db` names it.
-const INTERNAL_DATABASE: &str = "_internal";
 /// The names of both formats' manifests begin with the time, as in `20240131T235959`.
 const TIME_PREFIX_BYTES: usize = 15;
 
@@ -35,7 +33,7 @@ impl RestoreRequest<'_> {
     pub(super) fn includes(&self, database: &str) -> bool {
         match self.database {
             Some(selected) => selected == database,
-            None => database != INTERNAL_DATABASE,
+            None => system_databases::is_copied_by_default(database),
         }
     }
 
@@ -84,13 +82,13 @@ pub(super) fn run(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandError
     };
     // A node with a dashboard of its own must still get the other databases.
     if request.database.is_none()
-        && backups.contains_key(dashboards::DATABASE)
+        && backups.contains_key(system_databases::DASHBOARDS)
         && has_database(
             &mut request.node.connection()?.session()?,
-            dashboards::DATABASE,
+            system_databases::DASHBOARDS,
         )?
     {
-        backups.remove(dashboards::DATABASE);
+        backups.remove(system_databases::DASHBOARDS);
         warn_of_dashboards(request.directory);
     }
 
@@ -124,7 +122,7 @@ pub(crate) fn warn_of_dashboards(directory: &Path) {
     warn(&format!(
         "not restored: the dashboards. To add those that the node lacks, run `hyperbytedb restore --merge --from {} --db {} --apply`",
         shell_quote(&directory.to_string_lossy()),
-        dashboards::DATABASE
+        system_databases::DASHBOARDS
     ));
 }
 

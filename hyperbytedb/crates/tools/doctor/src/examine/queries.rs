@@ -6,7 +6,7 @@ use influxql::ast::Statement;
 use influxql::{parse_expr, parse_query};
 
 use super::check::QueryCheck;
-use super::schema::{INTERNAL_DATABASE, select_without_into};
+use super::schema::select_without_into;
 use super::{Examination, ExamineError, ExamineOptions, Stage};
 use crate::request::Request;
 use crate::skipped::SkippedInput;
@@ -88,7 +88,7 @@ impl Examination<'_> {
         for check in checks {
             match self.schema.ignored_database(&check.request) {
                 None => selected_checks.push(check),
-                Some(INTERNAL_DATABASE) => {
+                Some(system_databases::INTERNAL) => {
                     let query = check.request.statements().unwrap_or_default();
                     let reason = "it reads _internal, which HyperbyteDB does not have; its metrics are at /metrics";
                     self.skip(check.stage, SkippedInput::new(check.name, query, reason));

@@ -15,8 +15,6 @@ use crate::document::ResponseBody;
 use crate::request::Request;
 use crate::verdict::Verdict;
 
-/// InfluxDB's database of counters about itself.
-pub const INTERNAL_DATABASE: &str = "_internal";
 /// The name of the subscription through which the old server forwards new points to the new server.
 const SHADOW_SUBSCRIPTION: &str = "hyperbytedb";
 const MIGRATE_ADVICE: &str = "Copy it with `hyperbytedb migrate run`.";
@@ -323,7 +321,7 @@ impl Examination<'_> {
         for row in self.query_required_rows(side, "SHOW DATABASES")? {
             let name = row.text("name");
             let is_selected = if options.databases.is_empty() {
-                name != INTERNAL_DATABASE && !name.starts_with(SCRATCH_PREFIX)
+                system_databases::is_copied_by_default(name) && !name.starts_with(SCRATCH_PREFIX)
             } else {
                 options.databases.iter().any(|selected| selected == name)
             };

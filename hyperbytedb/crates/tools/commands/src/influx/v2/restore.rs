@@ -54,7 +54,7 @@ fn restore(call: &Call<'_>) -> Result {
     };
 
     // Their database is no bucket, and the node would refuse its name for one.
-    let has_dashboards = backups.remove(dashboards::DATABASE).is_some();
+    let has_dashboards = backups.remove(system_databases::DASHBOARDS).is_some();
     if has_dashboards && !selects_one_bucket(call) {
         warn_of_dashboards(request.directory);
     }

@@ -13,8 +13,6 @@ use storage::{Database, FileEntry, Policy, shell_flag};
 
 use crate::restore::RestoreCommand;
 
-/// A node fills this database by itself, with its statistics.
-const INTERNAL_DATABASE: &str = "_internal";
 /// A source may have thousands of measurements.
 const MAX_LISTED_NAMES: usize = 50;
 
@@ -289,7 +287,7 @@ impl Selection {
     fn has_database(&self, database: &Database) -> bool {
         match &self.database {
             Some(name) => database.name == *name,
-            None => database.name != INTERNAL_DATABASE,
+            None => system_databases::is_copied_by_default(&database.name),
         }
     }
 

@@ -56,7 +56,7 @@ impl TargetNode {
         };
 
         // Any names will do, since they need not exist.
-        node.describe("_internal", "monitor")?;
+        node.describe(system_databases::INTERNAL, "monitor")?;
         match undelivered_from(&mut node.session)? {
             Some(nodes) => Err(Refusal::WritesUndelivered(nodes).into()),
             None => Ok(node),
