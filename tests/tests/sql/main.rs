@@ -4,6 +4,7 @@
 // Clippy allows `unwrap` in tests, but not in their helpers.
 #![allow(clippy::unwrap_used)]
 
+mod asof_keys;
 mod cancellation;
 mod clickhouse;
 mod dialect;
