@@ -4,6 +4,7 @@
 //! therefore never starts with a part of the data, and an attempt that was killed is continued by the next one.
 
 mod accounts;
+mod space;
 mod staging;
 
 use std::io::{self, BufRead, BufReader};
@@ -21,16 +22,17 @@ use config::{Config, takeover_file};
 use influxdb_files::{FindOptions, InfluxSource, Inventory};
 use migrate::{RunOutcome, SourceSurvey};
 
+pub(super) use self::space::LackOfSpace;
 pub(super) use self::staging::{Staging, staging_directory};
 use super::record::{self, CopyRecord};
 use super::temporary_node::{ChildProcess, SOCKET_URL, TemporaryNode, own_program, pause};
 use crate::http::TakeoverReport;
 
 /// The state file of `migrate finish`, which stays beside the node's directories.
-const STATE_FILE: &str = "migration.jsonl";
+pub(super) const STATE_FILE: &str = "migration.jsonl";
 
 const UNPROTECTED_NOTE: &str = "InfluxDB has users, but none of this node's settings turns authentication on, so anybody has \
-    access. If InfluxDB asked for passwords, set HYPERBYTEDB__AUTH__ENABLED=true";
+    access. If InfluxDB asked for passwords, set HYPERBYTEDB__AUTH__ENABLED=true, or auth.enabled = true in the node's file";
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum CopyError {
@@ -116,6 +118,22 @@ impl CopySource {
             inventory,
             survey: SourceSurvey::read(&location)?,
         })
+    }
+
+    /// Makes these files the source of a `migrate` command, which may need a file in `scratch` for that.
+    pub fn add_options(&self, command: &mut Command, scratch: &Path) -> io::Result<()> {
+        match &self.files {
+            InfluxDbFiles::V1(directories) => {
+                command.arg("--from").arg(write_conf(directories, scratch)?);
+            }
+            InfluxDbFiles::V2 { bolt, engine } => {
+                command.arg("--from").arg(bolt);
+                if let Some(engine) = engine {
+                    command.arg("--engine-path").arg(engine);
+                }
+            }
+        }
+        Ok(())
     }
 }
 
@@ -232,17 +250,7 @@ impl VolumeCopy<'_> {
             .args(self.is_forced.then_some("--force"))
             .args(&self.arguments);
 
-        match &self.source.files {
-            InfluxDbFiles::V1(directories) => {
-                command.arg("--from").arg(write_conf(directories, scratch)?);
-            }
-            InfluxDbFiles::V2 { bolt, engine } => {
-                command.arg("--from").arg(bolt);
-                if let Some(engine) = engine {
-                    command.arg("--engine-path").arg(engine);
-                }
-            }
-        }
+        self.source.add_options(&mut command, scratch)?;
         Ok(command)
     }
 

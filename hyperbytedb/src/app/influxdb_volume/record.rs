@@ -15,7 +15,7 @@ use super::shell_quote;
 use crate::http::{TakeoverNotice, TakeoverReport};
 
 pub(super) const FILE_NAME: &str = "takeover.json";
-const DISMISSAL_FILE: &str = "takeover.dismissed";
+pub(super) const DISMISSAL_FILE: &str = "takeover.dismissed";
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct CopyRecord {

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use client::output::format_bytes;
 use config::Config;
 use config::volume::{self, Account, InfluxDbFiles};
 use influxdb_files::Inventory;
@@ -16,7 +15,9 @@ use tokio::sync::watch;
 
 use super::VolumeError;
 use super::advice::ManualMigration;
-use super::copy::{CopyError, CopyOutput, CopySource, Staging, VolumeCopy, change_owner, io_error};
+use super::copy::{
+    CopyError, CopyOutput, CopySource, LackOfSpace, Staging, VolumeCopy, change_owner,
+};
 use super::failure::Circumstances;
 use crate::app::{AppError, Recovery, root, start_servers};
 
@@ -40,8 +41,8 @@ const OTHER_REMEDY: &str = "Remove that cause, and start this node again, which 
 enum TakeoverError {
     #[error(transparent)]
     Copy(#[from] CopyError),
-    #[error("{} are free on its disk, but the copy needs about {}", format_bytes(*free), format_bytes(*needed))]
-    NoSpace { free: u64, needed: u64 },
+    #[error(transparent)]
+    NoSpace(LackOfSpace),
     /// The migration has failed. `report` is the end of its output.
     #[error("the migration has failed, and reported this:\n\n{report}")]
     Migration { report: String, is_lasting: bool },
@@ -191,18 +192,11 @@ impl Takeover {
     }
 
     fn check_space(&self, staging: &Staging, source_bytes: u64) -> Result<(), TakeoverError> {
-        let disk = rustix::fs::statvfs(staging.path())
-            .map_err(|error| io_error(staging.path())(error.into()))?;
-        let free = disk.f_bavail.saturating_mul(disk.f_frsize);
-        let reserve = self.config.storage.disk_min_free_mb << 20;
-        let needed = source_bytes
-            .saturating_sub(staging.size())
-            .saturating_add(reserve);
-
-        if free < needed {
-            return Err(TakeoverError::NoSpace { free, needed });
+        let remaining = source_bytes.saturating_sub(staging.size());
+        match LackOfSpace::find(staging.path(), remaining, &self.config)? {
+            Some(lack) => Err(TakeoverError::NoSpace(lack)),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     fn publish(&self, staging: Staging) -> Result<(), CopyError> {
@@ -230,7 +224,7 @@ impl Takeover {
         let migration = self.by_hand();
         let mut cause = error.to_string();
         let (remedy, options) = match error {
-            TakeoverError::NoSpace { .. } => (SPACE_REMEDY, ""),
+            TakeoverError::NoSpace(_) => (SPACE_REMEDY, ""),
             TakeoverError::Migration {
                 is_lasting: true, ..
             } => (LASTING_REMEDY, " --force"),
