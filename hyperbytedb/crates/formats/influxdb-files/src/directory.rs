@@ -20,6 +20,9 @@ use crate::v2::BOLT_NAME;
 use crate::wal::{ShardWal, WalReader};
 use crate::{Corruption, CorruptionKind, Dataset, Error, Shard, UnreadPath, UnreadReason};
 
+/// The end of the warning about a server that is still running.
+pub const STOP_ADVICE: &str = "stop it before the final run";
+
 /// Reads the schema and finds the shards. Directories of shards that are not live in `meta.db` are reported as unread.
 pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<Dataset, Error> {
     let meta_path = meta.join("meta.db");
@@ -69,7 +72,7 @@ pub(crate) fn find_dataset(
         running_server,
         is_locked: false,
         warnings: Vec::from_iter(running_server.map(|process| format!(
-            "{} belongs to a running InfluxDB (process {process}), so later writes and deletes are not read: stop it before the final run",
+            "{} belongs to a running InfluxDB (process {process}), so later writes and deletes are not read: {STOP_ADVICE}",
             data.display()
         ))),
         installation: None,

@@ -58,6 +58,7 @@ mod values;
 mod wal;
 
 pub use dataset::{Dataset, UnreadPath, UnreadReason, open, open_for_restore};
+pub use directory::STOP_ADVICE;
 pub use error::{Corruption, CorruptionKind, Error};
 pub use inventory::Inventory;
 pub use rows::{Column, SeriesRows};

@@ -20,6 +20,7 @@ pub use self::records::{
 };
 use crate::bolt::{BoltError, BoltFile};
 use crate::dataset::{metadata_corrupt, modified_at};
+use crate::directory::STOP_ADVICE;
 use crate::schema::{self, MetaDb, MetaError};
 use crate::{Database, Dataset, Error, RetentionPolicy, directory};
 
@@ -217,7 +218,7 @@ pub(crate) fn open_directory(bolt: &Path, data: &Path, wal: &Path) -> Result<Dat
     let is_locked = matches!(lock, Err(TryLockError::WouldBlock));
     if is_locked && dataset.running_server.is_none() {
         dataset.warnings.push(format!(
-            "{} is locked by a running InfluxDB, so later writes and deletes are not read: stop it before the final run",
+            "{} is locked by a running InfluxDB, so later writes and deletes are not read: {STOP_ADVICE}",
             bolt.display()
         ));
     }

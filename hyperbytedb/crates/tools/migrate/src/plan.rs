@@ -7,7 +7,7 @@ use clap::Args;
 use client::output::{
     CommandError, escape_line, format_bytes, format_count, format_table, format_time, print, warn,
 };
-use influxdb_files::{Database, RetentionPolicy};
+use influxdb_files::{Database, RetentionPolicy, STOP_ADVICE};
 use migration_protocol::MigrationStatus;
 use migration_protocol::describe_duration;
 
@@ -17,7 +17,7 @@ use super::recreated::RecreatedDatabases;
 use super::run::now_ns;
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, SourceShard};
-use super::v2::{V2Source, merge_secrets, script_note};
+use super::v2::{V2Source, merge_secrets, refusal_note, script_note};
 use super::{MigrationArgs, arguments};
 
 /// The preferred maximum size of the sampled shard, so that it is read within seconds.
@@ -30,6 +30,9 @@ pub struct PlanCommand {
     /// Write the dashboards of InfluxDB 2.x for Grafana, and its Telegraf configurations, to this directory
     #[arg(long, value_name = "DIRECTORY")]
     pub save_extras: Option<PathBuf>,
+    /// The caller will stop InfluxDB and copy it to a new node, so ask no node, and advise no further command
+    #[arg(long, hide = true)]
+    pub before_takeover: bool,
 }
 
 impl PlanCommand {
@@ -39,7 +42,11 @@ impl PlanCommand {
     /// When the source has no InfluxDB data, or a selected database is missing.
     pub fn show(&self) -> Result<(), CommandError> {
         let mut source = self.migration.source.open()?;
-        let status = self.node_status();
+        let status = if self.before_takeover {
+            MigrationStatus::default()
+        } else {
+            self.node_status()
+        };
         let selection = source.select(&self.migration.selection, &status)?;
         let schema = source.schema();
         let shards = source.shards();
@@ -64,7 +71,7 @@ impl PlanCommand {
         notes.extend(AbsentDatabases::for_run(&source, &selection, &status).notes());
         notes.extend(RecreatedDatabases::find(&source, &status).plan_notes(&selection));
         let (contents, postponed) = match source.v2() {
-            Some(v2) => summarize_v2(v2, &selection, &mut notes),
+            Some(v2) => summarize_v2(v2, &selection, self.before_takeover, &mut notes),
             None => (
                 format_count(schema.users.len() as u64, "user"),
                 match count_continuous_queries(&schema.databases, &selection) {
@@ -81,9 +88,14 @@ impl PlanCommand {
             notes.extend(v2.save_extras(directory, &selection)?);
         }
 
-        text.push_str(&format!(
-            "{contents}; {postponed}, to be created by `hyperbytedb migrate finish`\n"
-        ));
+        if self.before_takeover {
+            notes.retain(|note| !note.ends_with(STOP_ADVICE));
+            text.push_str(&format!("{contents}; {postponed}\n"));
+        } else {
+            text.push_str(&format!(
+                "{contents}; {postponed}, to be created by `hyperbytedb migrate finish`\n"
+            ));
+        }
         for note in problems.into_iter().chain(notes) {
             text.push_str(&escape_line(&note));
             text.push('\n');
@@ -91,7 +103,9 @@ impl PlanCommand {
         print(&text);
 
         Self::estimate(&source, &selection, &shards)?;
-        arguments::print_run_command(&self.migration, &source);
+        if !self.before_takeover {
+            arguments::print_run_command(&self.migration, &source);
+        }
         Ok(())
     }
 
@@ -151,13 +165,20 @@ impl PlanCommand {
 fn summarize_v2(
     source: V2Source<'_>,
     selection: &MigrationSelection,
+    is_takeover: bool,
     notes: &mut Vec<String>,
 ) -> (String, String) {
     let description = source.describe(selection, &MigrationStatus::default());
     let tasks = &source.installation.tasks;
     notes.extend(tasks.iter().map(|task| {
         let state = if task.is_active { "active" } else { "inactive" };
-        script_note(task, now_ns()).unwrap_or_else(|| format!("task {:?} ({state})", task.name))
+        // A takeover allows the receivers of the tasks that send.
+        let note = if is_takeover {
+            refusal_note(task, now_ns())
+        } else {
+            script_note(task, now_ns())
+        };
+        note.unwrap_or_else(|| format!("task {:?} ({state})", task.name))
     }));
     let secrets = merge_secrets(source.installation, notes);
     notes.extend(secrets.keys().map(|name| format!("secret {name:?}")));

@@ -98,6 +98,7 @@ impl RunCommand {
             return PlanCommand {
                 migration: args.clone(),
                 save_extras: None,
+                before_takeover: false,
             }
             .show();
         }
@@ -415,6 +416,7 @@ impl VerifyCommand {
             return PlanCommand {
                 migration: args.clone(),
                 save_extras: None,
+                before_takeover: false,
             }
             .show();
         }

@@ -26,7 +26,7 @@ pub use self::alerts::{merge_secrets, receivers};
 use self::places::natural_place;
 pub use self::places::{Places, place_buckets};
 use self::rights::Accounts;
-pub use self::tasks::script_note;
+pub use self::tasks::{refusal_note, script_note};
 use super::selection::MigrationSelection;
 
 /// An InfluxDB 2.x whose buckets have their places.

@@ -113,11 +113,16 @@ impl V2Source<'_> {
 
 /// Says why a task arrives inactive, if the API would refuse its script, or if it sends.
 pub fn script_note(task: &Task, now_ns: i64) -> Option<String> {
-    let Err(cause) = task_script::check(&task.flux, now_ns) else {
-        return TaskFeatures::find(&task.flux)
+    refusal_note(task, now_ns).or_else(|| {
+        TaskFeatures::find(&task.flux)
             .sends
-            .then(|| sender_note(task));
-    };
+            .then(|| sender_note(task))
+    })
+}
+
+/// Says why a task arrives inactive, if the API would refuse its script.
+pub fn refusal_note(task: &Task, now_ns: i64) -> Option<String> {
+    let cause = task_script::check(&task.flux, now_ns).err()?;
     Some(format!(
         "task {:?} cannot run here and arrives inactive: {cause}. Change its script{}",
         task.name,
