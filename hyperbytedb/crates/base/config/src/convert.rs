@@ -82,7 +82,7 @@ pub fn convert(text: &str) -> Result<ConvertedConfig, String> {
 }
 
 /// Binds to all addresses if the file sets no bind address, because that is InfluxDB's default.
-fn add_default_bind_addresses(converted: &mut ConvertedConfig) {
+pub(super) fn add_default_bind_addresses(converted: &mut ConvertedConfig) {
     let mut missing = Vec::new();
     let server = converted.settings.get("server");
     if server.and_then(|keys| keys.get("bind_address")).is_none() {

@@ -30,7 +30,7 @@ pub const CONFIG_PATH_VARIABLE: &str = "INFLUXDB_CONFIG_PATH";
 /// The configuration file of InfluxDB's image. It exists in our image only if it is mounted.
 const IMAGE_CONFIG_PATH: &str = "/etc/influxdb/influxdb.conf";
 /// The certificate that InfluxDB's default configuration names although HTTPS is off.
-const DEFAULT_CERTIFICATE: &str = "/etc/ssl/influxdb.pem";
+pub(super) const DEFAULT_CERTIFICATE: &str = "/etc/ssl/influxdb.pem";
 
 const AUTH_ADVICE: &str = "to require credentials, set INFLUXDB_HTTP_AUTH_ENABLED=true, INFLUXDB_ADMIN_USER, \
                         INFLUXDB_ADMIN_PASSWORD and INFLUXDB_DB instead; clients then use the token USER:PASSWORD";
@@ -56,7 +56,7 @@ pub fn find_usual_influxdb_file(home: Option<&Path>) -> Option<PathBuf> {
 pub struct InfluxDbSettings {
     pub converted: ConvertedConfig,
     pub native: NativeFile,
-    keys: InfluxDbKeys,
+    pub keys: InfluxDbKeys,
     /// The keys and variables that InfluxDB lacks, but that spell a key of ours.
     unread: Vec<UnreadSetting>,
     pub v2: V2Container,
@@ -275,7 +275,7 @@ impl InfluxDbSettings {
     }
 }
 
-fn read_file(path: &str) -> Result<Table, String> {
+pub(super) fn read_file(path: &str) -> Result<Table, String> {
     let text = match std::fs::read_to_string(path) {
         Err(error) if error.kind() == ErrorKind::NotFound && path == IMAGE_CONFIG_PATH => {
             String::new()

@@ -3,7 +3,7 @@
 //! InfluxDB 2.x always requires credentials, so a node in its place does too. `DOCKER_INFLUXDB_INIT_*` shows that, and so
 //! does a mount on its volume's path, which is all there is if the server was set up in the browser.
 
-mod settings;
+pub(crate) mod settings;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -23,6 +23,7 @@ mod peer_port;
 pub mod reference;
 mod repeated;
 mod scratch;
+pub mod service;
 mod sources;
 mod sql;
 pub mod takeover_file;

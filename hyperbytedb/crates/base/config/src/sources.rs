@@ -45,8 +45,21 @@ impl Settings {
         let by_owner = merge_all(owners_sources.clone());
         sources.extend(owners_sources);
 
+        Self::check(merge_all(sources), by_owner)
+    }
+
+    /// The keys of one file, whatever the environment of this process says.
+    ///
+    /// # Errors
+    /// When there are unknown keys or wrong types.
+    pub fn from_table(file: &toml::Table) -> Result<Self, Vec<String>> {
+        let by_owner = merge_all(vec![check_socket_mode(serde_json::json!(file))?]);
+        Self::check(by_owner.clone(), by_owner)
+    }
+
+    fn check(all: Value, by_owner: Value) -> Result<Self, Vec<String>> {
         let mut errors = Vec::new();
-        let all = check_value(&defaults, merge_all(sources), "", &mut errors);
+        let all = check_value(&serde_json::json!(Config::default()), all, "", &mut errors);
         if errors.is_empty() {
             Ok(Self { all, by_owner })
         } else {

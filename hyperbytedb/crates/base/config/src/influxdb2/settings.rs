@@ -11,15 +11,15 @@ use self::Effect::{Needless, Read, Unread};
 use crate::convert::display_value;
 use crate::duration::DurationSetting;
 
-pub(super) const BOLT_PATH: &str = "bolt-path";
-pub(super) const ENGINE_PATH: &str = "engine-path";
-pub(super) const BIND_ADDRESS: &str = "http-bind-address";
-pub(super) const TLS_FILES: [&str; 2] = ["tls-cert", "tls-key"];
-pub(super) const TLS_MIN_VERSION: &str = "tls-min-version";
+pub(crate) const BOLT_PATH: &str = "bolt-path";
+pub(crate) const ENGINE_PATH: &str = "engine-path";
+pub(crate) const BIND_ADDRESS: &str = "http-bind-address";
+pub(crate) const TLS_FILES: [&str; 2] = ["tls-cert", "tls-key"];
+pub(crate) const TLS_MIN_VERSION: &str = "tls-min-version";
 
-const VARIABLE_PREFIX: &str = "INFLUXD_";
+pub(crate) const VARIABLE_PREFIX: &str = "INFLUXD_";
 /// Names the file, or the directory that holds it.
-pub(super) const CONFIG_VARIABLE: &str = "INFLUXD_CONFIG_PATH";
+pub(crate) const CONFIG_VARIABLE: &str = "INFLUXD_CONFIG_PATH";
 /// In the order in which InfluxDB looks for them.
 const FILE_NAMES: [&str; 4] = ["config.json", "config.toml", "config.yaml", "config.yml"];
 
@@ -130,7 +130,7 @@ fn is_same_value(value: &str, default: &str) -> bool {
 
 /// A value that is not empty.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Setting {
+pub(crate) struct Setting {
     pub value: String,
     /// The variable, or the key with its file.
     pub origin: String,
@@ -138,9 +138,9 @@ pub(super) struct Setting {
 }
 
 /// The settings that are given, by their names.
-pub(super) type V2Settings = BTreeMap<String, Setting>;
+pub(crate) type V2Settings = BTreeMap<String, Setting>;
 
-pub(super) fn from_variables(environment: &BTreeMap<String, String>) -> V2Settings {
+pub(crate) fn from_variables(environment: &BTreeMap<String, String>) -> V2Settings {
     let variables = environment
         .iter()
         .filter(|(name, _)| *name != CONFIG_VARIABLE);
@@ -160,7 +160,7 @@ pub(super) fn from_variables(environment: &BTreeMap<String, String>) -> V2Settin
 }
 
 /// Reads the file at `path`, or the first one in that directory. As in InfluxDB, it need not exist.
-pub(super) fn from_file(path: &Path) -> Result<V2Settings, String> {
+pub(crate) fn from_file(path: &Path) -> Result<V2Settings, String> {
     let candidates: Vec<PathBuf> = if path.is_dir() {
         FILE_NAMES.iter().map(|name| path.join(name)).collect()
     } else {
