@@ -283,7 +283,10 @@ fn check_takeover_of_anonymous_volume(containers: &DockerRunner) {
             .contains("not on a volume")
     );
     project.remove();
+}
 
+fn check_warning_without_volume(containers: &DockerRunner) {
+    let project = Project::new(containers, "", DROP_IN_IMAGE);
     project.run(&format!("docker run -d --name influxdb {DROP_IN_IMAGE}"));
     project.wait_for("docker logs influxdb 2>&1", "is not on a volume");
     project.run("docker rm --force influxdb");
@@ -296,4 +299,5 @@ pub fn check_in_place_of_influxdb(containers: &DockerRunner) {
     check_mounts(containers);
     check_advice_on_old_volume(containers);
     check_takeover_of_anonymous_volume(containers);
+    check_warning_without_volume(containers);
 }
