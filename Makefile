@@ -2,7 +2,7 @@
 #
 # Builds and tests share Cargo's release profile, so that nothing is compiled twice. `make dist` optimizes further.
 .DEFAULT_GOAL := run
-.PHONY: help setup build run test test-root test-all test-quick check check-code lint bench bench-sql tune compat cluster rolling sim laws damage bucket migration spark sql listeners memory minio trino helm compose installs installed dist image image-s3 package has-dpkg tarball repository sbom checksums audit clean
+.PHONY: help setup build run test test-root test-all test-quick check check-code lint bench bench-sql tune compat cluster rolling sim laws damage bucket migration spark sql listeners memory minio trino helm machines compose installs installed dist image image-s3 package has-dpkg tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
@@ -194,6 +194,9 @@ trino: build ## a Trino cluster reads the Iceberg tables from MinIO; needs `trin
 helm: build ## the Helm chart on a real Kubernetes API server; see docs/internals/testing.md
 	@scripts/setup root-tests
 	cargo test --release --workspace --test deployment helm:: -- --include-ignored --test-threads 1
+
+machines: build ## `take-over` on machines with systemd, under signals, reboots and a full disk; needs root
+	@ONLY=machine_takeover:: scripts/test root --run-ignored all
 
 # `make test-root` does it, too.
 compose: ## the cluster of docker-compose.yml in its own Docker engine; needs root

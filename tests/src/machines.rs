@@ -26,6 +26,26 @@ fn machines_script(action: &str, directory: &Path) -> Command {
     command
 }
 
+/// Returns the process with which the machines end, once they are up.
+fn boot_machines(directory: &Path, root: &Path, count: usize) -> Child {
+    let mut process = machines_script("boot", directory)
+        .arg(root)
+        .arg(count.to_string())
+        .stdin(Stdio::null())
+        .spawn()
+        .expect("scripts/machines");
+
+    let booted = wait::within(BOOT_TIMEOUT, || {
+        let exited = process.try_wait().expect("its state").is_some();
+        (exited || directory.join("booted").exists()).then_some(!exited)
+    });
+    if booted != Some(true) {
+        kill_and_reap(&mut process);
+        panic!("the machines did not boot");
+    }
+    process
+}
+
 /// A small Debian installation with systemd and a non-interactive apt, for [`MachineGroup::boot`].
 #[must_use]
 pub fn debian_root() -> TempDir {
@@ -49,26 +69,26 @@ impl MachineGroup {
     pub fn boot(root: &Path, count: usize) -> Self {
         privileges::require_root();
         let directory = tempfile::tempdir().expect("a directory");
-        let path = directory.path();
-        let mut process = machines_script("boot", path)
-            .arg(root)
-            .arg(count.to_string())
-            .stdin(Stdio::null())
-            .spawn()
-            .expect("scripts/machines");
-        let booted = wait::within(BOOT_TIMEOUT, || {
-            let exited = process.try_wait().expect("its state").is_some();
-            (exited || path.join("booted").exists()).then_some(!exited)
-        });
-        if booted != Some(true) {
-            kill_and_reap(&mut process);
-            panic!("the machines did not boot");
-        }
+        let process = boot_machines(directory.path(), root, count);
         Self {
             directory,
             count,
             process,
         }
+    }
+
+    /// Kills all processes of the machines at once, and boots the machines again with their files. `root` is that of
+    /// [`MachineGroup::boot`].
+    ///
+    /// # Panics
+    /// When the machines do not start.
+    pub fn kill_and_reboot(&mut self, root: &Path) {
+        let directory = self.directory.path();
+        kill_and_reap(&mut self.process);
+        tools::run(&mut machines_script("clean", directory));
+
+        std::fs::remove_file(directory.join("booted")).expect("the sign of the last boot");
+        self.process = boot_machines(directory, root, self.count);
     }
 
     /// Runs shell commands on a machine (numbered from 1) and returns their output.

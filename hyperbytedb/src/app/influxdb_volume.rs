@@ -4,10 +4,13 @@
 //! (`copy`, through a `temporary_node`) before it serves (`takeover`). Where that is not safe, it refuses to start, and tells
 //! the owner how to make the same copy by hand (`advice`, `migrate`). Each copy leaves a `record` of InfluxDB's files, by
 //! which a later start notices that InfluxDB has run again. InfluxDB's files are only read, so going back always works.
+//!
+//! Outside our images, the owner makes the same copy with `take-over`, which also switches the services of the `machine`.
 
 mod advice;
 mod copy;
 mod failure;
+mod machine;
 mod migrate;
 mod passage;
 mod record;
@@ -19,6 +22,7 @@ use std::path::{Path, PathBuf};
 use config::Config;
 use config::volume::{self, StartPlan, UnusedVolume};
 
+pub use self::machine::TakeOverCommand;
 pub use self::migrate::MigrateVolumeCommand;
 pub(super) use self::record::read_notice;
 pub use self::takeover::Takeover;

@@ -28,7 +28,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ),
     (
         "Come from InfluxDB",
-        &["migrate", "migrate-volume", "shadow", "doctor"],
+        &["take-over", "migrate", "migrate-volume", "shadow", "doctor"],
     ),
     (
         "Back up and repair",

@@ -27,6 +27,7 @@ mod influxd;
 mod inspect;
 mod letter_case;
 mod login;
+mod machine_takeover;
 mod merge;
 mod migrate;
 mod migrate_model;

@@ -1,9 +1,8 @@
-//! The migrations to a node, exactly as written: the guide's from a stopped InfluxDB, and the reference's from a running one.
+//! The migrations to a node, exactly as the reference has them: by hand from a stopped InfluxDB, and from a running one.
 
 use process_tests::manual::{IsolatedShell, page_blocks};
 use process_tests::tools;
 
-const GUIDE: &str = "docs/guide/from-influxdb-1.md";
 const REFERENCE: &str = "docs/reference/from-influxdb.md";
 
 /// Starts an InfluxDB with points and a continuous query.
@@ -35,9 +34,9 @@ const CHECK_SCRIPT: &str = "
     hyperbytedb query --db telegraf 'SELECT count(v) FROM m' | tail -1
     hyperbytedb query 'SHOW USERS; SHOW CONTINUOUS QUERIES'";
 
-/// A page's blocks with these tags, adapted to the test's user, addresses and directories.
-fn steps(page: &str, tags: &str) -> Vec<String> {
-    let blocks = page_blocks(page);
+/// The page's blocks with these tags, adapted to the test's user, addresses and directories.
+fn steps(tags: &str) -> Vec<String> {
+    let blocks = page_blocks(REFERENCE);
     let steps = blocks.iter().filter(|block| block.is_tagged(tags));
     steps
         .map(|block| {
@@ -58,23 +57,24 @@ fn steps(page: &str, tags: &str) -> Vec<String> {
 fn migration_guide_works_in_namespace() {
     tools::find_program("influxd", "influxdb");
     let late_write = "old '/write?db=telegraf' --data-binary 'm v=1 1000'";
-    let finish = steps(GUIDE, "sh stopped-migration").concat();
-    run_and_check(GUIDE, &[late_write, &finish]);
+    let finish = steps("sh stopped-migration").concat();
+    assert!(finish.contains("migrate finish"), "{finish}");
+    run_and_check(&[late_write, &finish]);
 
-    let steps = steps(REFERENCE, "sh migration");
+    let steps = steps("sh migration");
     assert!(steps.len() >= 3, "{steps:#?}");
     // A point written after the first step must reach the node, either as a shadow copy (a write that InfluxDB
     // forwards) or through the last migration step.
     let (first, rest) = steps.split_at(1);
-    let output = run_and_check(REFERENCE, &[&first.concat(), late_write, &rest.concat()]);
+    let output = run_and_check(&[&first.concat(), late_write, &rest.concat()]);
     for next in ["run --from=/backup", "finish --from=/var/lib/influxdb"] {
         let command = format!("    hyperbytedb migrate {next} --to=http://127.0.0.1:8086/\n");
         assert!(output.contains(&command), "{output}");
     }
 }
 
-fn run_and_check(page: &str, commands: &[&str]) -> String {
-    let verification = steps(page, "sh verification").concat();
+fn run_and_check(commands: &[&str]) -> String {
+    let verification = steps("sh verification").concat();
     assert!(verification.contains("migrate verify"), "{verification}");
     let commands = commands.join("\n");
     let script = [SETUP_SCRIPT, &commands, &verification, CHECK_SCRIPT].join("\n");

@@ -96,7 +96,7 @@ impl MigrateVolumeCommand {
         let copy = VolumeCopy {
             source: &source,
             config,
-            arguments: self.finish_arguments(),
+            arguments: selection_arguments(&self.databases, self.missing_shards_are_empty),
             is_forced: self.force,
             is_takeover: self.take_over || is_found_by_node,
             output: CopyOutput::Terminal,
@@ -143,17 +143,19 @@ impl MigrateVolumeCommand {
             wal: directory(&self.wal_dir)?,
         }))
     }
+}
 
-    fn finish_arguments(&self) -> Vec<String> {
-        let missing_shards = self
-            .missing_shards_are_empty
-            .then(|| "--missing-shards-are-empty".to_string());
-        self.databases
-            .iter()
-            .map(|name| format!("--db={name}"))
-            .chain(missing_shards)
-            .collect()
-    }
+/// The arguments that hand `--db` and `--missing-shards-are-empty` on to a `migrate` command.
+pub(super) fn selection_arguments(
+    databases: &[String],
+    missing_shards_are_empty: bool,
+) -> Vec<String> {
+    let missing_shards = missing_shards_are_empty.then(|| "--missing-shards-are-empty".to_string());
+    databases
+        .iter()
+        .map(|name| format!("--db={name}"))
+        .chain(missing_shards)
+        .collect()
 }
 
 fn absolute(path: &Path) -> Result<PathBuf, CopyError> {

@@ -11,11 +11,17 @@ use config::{Config, takeover_file};
 use influxdb_files::Inventory;
 use serde::{Deserialize, Serialize};
 
-use super::shell_quote;
+use super::{machine, shell_quote};
 use crate::http::{TakeoverNotice, TakeoverReport};
 
 pub(super) const FILE_NAME: &str = "takeover.json";
 pub(super) const DISMISSAL_FILE: &str = "takeover.dismissed";
+
+/// On a machine, the node's directory also has other things, and no start copies anything.
+const MACHINE_STEPS: &str = "run `sudo hyperbytedb take-over --undo`, which names the directory to which it moves this node's \
+    data, and then `sudo hyperbytedb take-over`. Then add that directory's points with \
+    `sudo hyperbytedb restore --merge --from DIRECTORY --apply`, and your options for the address and an administrator. If you do \
+    not need InfluxDB's newer points, remove its files instead";
 
 #[derive(Serialize, Deserialize)]
 pub(super) struct CopyRecord {
@@ -39,20 +45,31 @@ impl CopyRecord {
     fn find_warning(&self, root: &Path) -> Option<String> {
         let changed = self.source.find_growth()?;
         let time = DateTime::from_timestamp(self.copied_at, 0).unwrap_or_default();
-        let aside =
-            shell_quote(&root.with_added_extension(time.format("%Y%m%d-%H%M%S").to_string()));
+        let steps = if machine::has_taken_over() {
+            MACHINE_STEPS.to_string()
+        } else {
+            container_steps(root, time)
+        };
 
         Some(format!(
             "InfluxDB has run again since its data was copied on {}, because {} is new or has changed. This node lacks what \
-             InfluxDB has received since. To get the points of both, stop this node and InfluxDB, run `mv {} {aside}`, and \
-             start the node, which copies InfluxDB's data again. Then add this node's points with \
-             `hyperbytedb restore --merge --from {aside} --apply`. If you do not need InfluxDB's newer points, remove its \
-             files instead. See docs/reference/drop-in.md#a-second-switch",
+             InfluxDB has received since. To get the points of both, {steps}",
             time.format("%Y-%m-%d at %H:%M UTC"),
-            changed.display(),
-            shell_quote(root)
+            changed.display()
         ))
     }
+}
+
+fn container_steps(root: &Path, copied_at: DateTime<Utc>) -> String {
+    let aside =
+        shell_quote(&root.with_added_extension(copied_at.format("%Y%m%d-%H%M%S").to_string()));
+
+    format!(
+        "stop this node and InfluxDB, run `mv {} {aside}`, and start the node, which copies InfluxDB's data again. Then add this \
+         node's points with `hyperbytedb restore --merge --from {aside} --apply`. If you do not need InfluxDB's newer points, \
+         remove its files instead. See docs/reference/drop-in.md#a-second-switch",
+        shell_quote(root)
+    )
 }
 
 /// Reads the record of the node, if it has one, and warns if InfluxDB has run since. Call it before the node gives up

@@ -65,12 +65,22 @@ impl InfluxdProcess {
     /// Returns an open file of points that is not among `files`.
     fn find_stray_file(&self, files: &InfluxDbFiles) -> Option<&PathBuf> {
         let directories = match files {
-            InfluxDbFiles::V1(directories) => vec![&directories.data, &directories.wal],
-            InfluxDbFiles::V2 { engine, .. } => Vec::from_iter(engine),
+            InfluxDbFiles::V1(directories) => {
+                vec![directories.data.clone(), directories.wal.clone()]
+            }
+            InfluxDbFiles::V2 { engine, .. } => engine
+                .iter()
+                .flat_map(|engine| [engine.join("data"), engine.join("wal")])
+                .collect(),
         };
-        let directories: Vec<PathBuf> = directories
-            .into_iter()
-            .filter_map(|directory| directory.canonicalize().ok())
+        // The directory of a database may be a link to another disk.
+        let databases = directories
+            .iter()
+            .filter_map(|directory| directory.read_dir().ok())
+            .flatten()
+            .filter_map(|entry| Some(entry.ok()?.path()));
+        let known: Vec<PathBuf> = databases
+            .filter_map(|path| path.canonicalize().ok())
             .collect();
 
         self.open_files
@@ -79,11 +89,7 @@ impl InfluxdProcess {
                 file.extension()
                     .is_some_and(|extension| extension == "tsm" || extension == "wal")
             })
-            .find(|file| {
-                !directories
-                    .iter()
-                    .any(|directory| file.starts_with(directory))
-            })
+            .find(|file| !known.iter().any(|directory| file.starts_with(directory)))
     }
 }
 

@@ -64,6 +64,22 @@ fn settings_of_1x_come_from_its_last_flag_and_its_variables_and_leave_the_nodes_
 }
 
 #[test]
+fn influxdb_with_tsi1_and_a_linked_database_is_accepted_without_limits() {
+    let conf = "[data]\ndir = 'data'\nindex-version = 'tsi1'";
+    let (_directory, mut process) = process(&[("c", conf)], "influxd -config c");
+    let [data, disk] = ["data", "disk"].map(|name| process.resolve(name));
+    fs::create_dir(&data).unwrap();
+    fs::create_dir(&disk).unwrap();
+    std::os::unix::fs::symlink(&disk, data.join("db")).unwrap();
+    process.open_files.push(disk.join("autogen/1/000001.tsm"));
+
+    let limits = node_config(&process, "").unwrap().cardinality;
+
+    assert_eq!(limits.max_series_per_database, 0);
+    assert_eq!(limits.max_tag_values_per_measurement, 0);
+}
+
+#[test]
 fn open_influxdb_does_not_turn_off_the_authentication_of_the_nodes_file() {
     let (_directory, process) = process(
         &[("c", "[http]\nauth-enabled = false")],
