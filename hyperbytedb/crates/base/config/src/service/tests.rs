@@ -134,7 +134,7 @@ fn settings_that_the_node_cannot_enforce_or_that_name_other_files_are_refused() 
         (
             "[[udp]]\nenabled = true\nbind-address = '127.0.0.1:name'",
             "other",
-            "udp.bind-address",
+            "127.0.0.1:name",
         ),
         ("", "000001.tsm", "its settings name other directories"),
         ("", "other.bolt", "uses another Bolt file"),
