@@ -50,17 +50,36 @@ pub mod code {
 const ASOF_MEMORY_ADVICE: &str = "an ASOF JOIN keeps its right side in memory, so select fewer rows of that side in a \
     subquery, or add SETTINGS join_algorithm = 'full_sorting_merge', which is slower but can spill to disk";
 
-const ASOF_ALGORITHM_ADVICE: &str = "if the algorithm was chosen for an ASOF JOIN, move that join into a subquery of its own, \
-    and end only that subquery with SETTINGS join_algorithm = 'full_sorting_merge'";
+const ASOF_ALGORITHM_ADVICE: &str = "if an ASOF JOIN has USING (time), write ON a.time >= b.time instead. If you have chosen the \
+    algorithm for one, move that join into a subquery of its own, with nothing but its keys and times in ON, and end only that \
+    subquery with SETTINGS join_algorithm = 'full_sorting_merge'";
+
+#[must_use]
+pub fn has_asof_join(text: &str) -> bool {
+    tokenize(text).any(|token| token.is_keyword("asof"))
+}
+
+/// Returns true if a merge join may run the `ASOF JOIN` of this text, although a hash join has failed.
+#[must_use]
+pub fn exceeds_hash_join(error: &EngineError, text: &str) -> bool {
+    let is_unfit = error.code == code::MEMORY_LIMIT_EXCEEDED
+        || error
+            .message
+            .starts_with("ASOF join not supported for type");
+    is_unfit && has_asof_join(text)
+}
 
 /// The next step, if an `ASOF JOIN` in the statement's text can have caused the error.
 #[must_use]
 pub fn advice_on_asof_join(error: &EngineError, text: &str) -> Option<&'static str> {
-    const ALGORITHM_REFUSALS: [&str; 2] = [
+    const ALGORITHM_REFUSALS: [&str; 5] = [
         "JOIN with mixed conditions supports only hash join",
         "Can't execute any of specified algorithms",
+        "Cannot determine join keys",
+        "Only `hash` join supports multiple ORs",
+        "JOIN ON constant supported only with join algorithm",
     ];
-    if !tokenize(text).any(|token| token.is_keyword("asof")) {
+    if !has_asof_join(text) {
         return None;
     }
 

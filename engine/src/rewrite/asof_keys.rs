@@ -2,7 +2,8 @@
 //!
 //! A merge join needs no equality and can spill to disk, but its setting applies to all joins of the statement. If that
 //! setting also allows hash joins, a merge join silently drops the conditions that compare its sides with anything but
-//! `=`. So an `ASOF JOIN` beside other joins gets a constant key instead, which leaves those joins as they are.
+//! `=`. So an `ASOF JOIN` beside other joins gets a constant key instead, which leaves those joins as they are. Only
+//! if the hash join cannot run it even then, and no condition can be lost, do all joins become merge joins.
 
 use super::edits::Edits;
 use super::operands::{conjuncts, operator_at};
@@ -16,7 +17,7 @@ const MODIFIERS: [&str; 15] = [
     "array",
 ];
 
-/// How to run a statement in which a hash join has refused an `ASOF JOIN`.
+/// A way to run a statement in which a hash join has refused an `ASOF JOIN`.
 #[derive(Debug, PartialEq, Eq)]
 pub enum AsofRemedy {
     /// Run this text, in which each `ASOF JOIN` has an equality.
@@ -25,27 +26,25 @@ pub enum AsofRemedy {
     Algorithms(&'static str),
 }
 
+/// The remedies in the order in which to try them. `body` is the statement without a closing semicolon.
 #[must_use]
-pub fn asof_remedy(text: &str) -> AsofRemedy {
-    let outline = &Outline::new(text);
+pub fn asof_remedies(body: &str) -> Vec<AsofRemedy> {
+    let outline = &Outline::new(body);
     let joins: Vec<_> = outline
         .selects
         .iter()
         .filter_map(|select| select.clause(Clause::From))
         .flat_map(|from| find_joins(outline, from))
         .collect();
+    let keys = add_constant_keys(outline, &joins).map(AsofRemedy::ConstantKeys);
 
-    let may_lose_condition = joins.iter().any(|join| join.may_lose_condition(outline));
-    let prefers_keys = joins.len() > 1 || may_lose_condition;
-    if prefers_keys && let Some(keyed) = add_constant_keys(outline, &joins) {
-        return AsofRemedy::ConstantKeys(keyed);
+    if joins.iter().any(|join| join.may_lose_condition(outline)) {
+        return vec![keys.unwrap_or(AsofRemedy::Algorithms(MERGE_JOIN_ONLY))];
     }
-
-    AsofRemedy::Algorithms(if may_lose_condition {
-        MERGE_JOIN_ONLY
-    } else {
-        MERGE_JOIN_FIRST
-    })
+    keys.filter(|_| joins.len() > 1)
+        .into_iter()
+        .chain([AsofRemedy::Algorithms(MERGE_JOIN_FIRST)])
+        .collect()
 }
 
 struct Join {
@@ -76,21 +75,30 @@ impl Join {
 
     /// Returns false only if the condition certainly has nothing but the keys of a merge join.
     fn may_lose_condition(&self, outline: &Outline<'_>) -> bool {
-        let mut tokens = self.condition.clone().unwrap_or_default();
+        let Some(mut condition) = self.condition.clone() else {
+            return false;
+        };
         if self.is_asof {
-            return tokens.any(|index| outline.is_keyword(index, "and"));
+            return condition.any(|index| outline.is_keyword(index, "and"));
         }
 
-        !tokens.all(|index| {
-            let is_column = outline.is_operand(index)
-                && outline.name(index).is_some()
-                && outline.function(index).is_none()
-                && !outline.is_keyword(index, "not");
-            is_column
-                || outline.is_keyword(index, "and")
-                || ".=()".chars().any(|c| outline.is_symbol(index, c))
-        })
+        let terms = conjuncts(outline, condition);
+        terms.is_empty() || !terms.into_iter().all(|term| is_key(outline, term))
     }
+}
+
+/// Returns true for `a.x = b.y`. A name without its table may be the alias of any expression.
+fn is_key(outline: &Outline<'_>, term: Span) -> bool {
+    let is_qualified_column = |span: Span| {
+        outline.without_brackets(span.clone()).len() > 1 && outline.column(span).is_some()
+    };
+
+    outline
+        .level(term.clone())
+        .find(|&index| outline.is_symbol(index, '='))
+        .is_some_and(|equals| {
+            is_qualified_column(term.start..equals) && is_qualified_column(equals + 1..term.end)
+        })
 }
 
 /// The joins of one `FROM` clause, including those that are written as commas. An `ARRAY JOIN` has no algorithm.
@@ -149,6 +157,10 @@ fn add_constant_keys(outline: &Outline<'_>, joins: &[Join]) -> Option<String> {
 
 /// For `a >= b`, a further condition that is always true, and that ClickHouse takes for an equality of the two sides.
 fn constant_key(outline: &Outline<'_>, term: Span) -> Option<String> {
+    if outline.is_keyword(term.start, "not") {
+        return None;
+    }
+
     let (operator, _) = outline
         .level(term.clone())
         .filter_map(|index| operator_at(outline, index))
@@ -169,8 +181,8 @@ mod tests {
             "SELECT * FROM a ASOF LEFT JOIN b ON a.time - INTERVAL 1 HOUR >= b.time",
             "SELECT left, asof FROM a ASOF JOIN (SELECT x, y FROM b) USING (time) ARRAY JOIN x",
         ] {
-            let expected = AsofRemedy::Algorithms(MERGE_JOIN_FIRST);
-            assert_eq!(asof_remedy(text), expected, "{text}");
+            let expected = [AsofRemedy::Algorithms(MERGE_JOIN_FIRST)];
+            assert_eq!(asof_remedies(text), expected, "{text}");
         }
     }
 }

@@ -45,7 +45,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sql_protocol::EngineError;
 use sql_syntax::TokenKind;
 
-pub use self::asof_keys::{AsofRemedy, asof_remedy};
+pub use self::asof_keys::{AsofRemedy, asof_remedies};
 use self::corrections::{Correction, Rule};
 pub use self::corrections::{Corrections, faulty_corrections};
 pub use self::defaults::implied_settings;

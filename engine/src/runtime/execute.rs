@@ -20,6 +20,7 @@ use hyperbytedb_engine::settings::{
 };
 use hyperbytedb_engine::statement::{Statement, lists_databases};
 use sql_protocol::{Done, EngineError, Run, Start};
+use sql_syntax::tokenize;
 use sql_syntax::{StatementParts, quote_string};
 
 use super::catalog::{Catalog, FALLBACK_DATABASE};
@@ -49,6 +50,8 @@ enum Attempt {
     TypeError(EngineError, Corrections),
     /// An `ASOF JOIN` without an equality needs a key or another algorithm, and no output has been sent.
     LacksAsofEquality(EngineError),
+    /// A hash join cannot run an `ASOF JOIN` although that has a key, and no output has been sent.
+    ExceedsHashJoin(EngineError),
 }
 
 impl Attempt {
@@ -58,7 +61,8 @@ impl Attempt {
             Self::Finished { rows } => Ok(rows),
             Self::Misplanned(error, _)
             | Self::TypeError(error, _)
-            | Self::LacksAsofEquality(error) => Err(error),
+            | Self::LacksAsofEquality(error)
+            | Self::ExceedsHashJoin(error) => Err(error),
         }
     }
 }
@@ -121,15 +125,22 @@ impl Executor {
     }
 
     fn run_with_corrections(&mut self, run: &Run) -> Result<u64, EngineError> {
-        let error = match self.attempt_with_corrections(run)? {
+        let mut error = match self.attempt_with_corrections(run)? {
             Attempt::LacksAsofEquality(error) => error,
             other => return other.into_result(),
         };
 
-        let remedied = with_asof_remedy(run).ok_or(error)?;
-        self.attempt_with_corrections(&remedied)
-            .and_then(Attempt::into_result)
-            .map_err(|error| error::quote_original(error, &run.text))
+        let quote_original = |error| error::quote_original(error, &run.text);
+        for remedied in with_asof_remedies(run) {
+            match self
+                .attempt_with_corrections(&remedied)
+                .map_err(quote_original)?
+            {
+                Attempt::ExceedsHashJoin(cause) => error = quote_original(cause),
+                other => return other.into_result().map_err(quote_original),
+            }
+        }
+        Err(error)
     }
 
     fn attempt_with_corrections(&mut self, run: &Run) -> Result<Attempt, EngineError> {
@@ -277,8 +288,9 @@ impl Executor {
             }
         }
         let sql = statement.with_output_clause(&output::clause(&run.format));
+        let may_be_repeated = is_swapped || error::has_asof_join(original);
         let execute = || {
-            output::forward(&self.control, &run.format, is_swapped, move || {
+            output::forward(&self.control, &run.format, may_be_repeated, move || {
                 connection.execute(&sql)
             })
         };
@@ -301,6 +313,8 @@ impl Executor {
             Ok(Attempt::Misplanned(error, Planning::Off))
         } else if bytes == 0 && is_swapped && error.code != code::TIMEOUT_EXCEEDED {
             Ok(Attempt::Misplanned(error, Planning::WithoutSwap))
+        } else if bytes == 0 && error::exceeds_hash_join(&error, original) {
+            Ok(Attempt::ExceedsHashJoin(error))
         } else if bytes == 0 && error::is_type_error(&error) {
             Ok(Attempt::TypeError(error, corrections))
         } else {
@@ -497,23 +511,33 @@ impl Executor {
     }
 }
 
-/// The same request in a form that runs an `ASOF JOIN` without an equality; `None` if the user has chosen an algorithm.
-fn with_asof_remedy(run: &Run) -> Option<Run> {
-    let statement = Statement::parse(run).ok()?;
+/// The same request in the forms that run an `ASOF JOIN` without an equality; none if the user has chosen an algorithm.
+fn with_asof_remedies(run: &Run) -> Vec<Run> {
+    let Ok(statement) = Statement::parse(run) else {
+        return Vec::new();
+    };
     if statement.setting_names().any(|name| name == JOIN_ALGORITHM) {
-        return None;
+        return Vec::new();
     }
 
-    let mut remedied = run.clone();
-    match rewrite::asof_remedy(&run.text) {
-        AsofRemedy::ConstantKeys(text) => remedied.text = text,
-        AsofRemedy::Algorithms(algorithms) => {
-            remedied
-                .settings
-                .insert(JOIN_ALGORITHM.into(), algorithms.into());
+    let apply = |remedy| {
+        let mut remedied = run.clone();
+        match remedy {
+            AsofRemedy::ConstantKeys(text) => remedied.text = text,
+            AsofRemedy::Algorithms(algorithms) => {
+                remedied
+                    .settings
+                    .insert(JOIN_ALGORITHM.into(), algorithms.into());
+            }
         }
-    }
-    Some(remedied)
+        remedied
+    };
+    let end = tokenize(&run.text).find(|token| token.is_symbol(';'));
+    let body = &run.text[..end.map_or(run.text.len(), |semicolon| semicolon.offset)];
+    rewrite::asof_remedies(body)
+        .into_iter()
+        .map(apply)
+        .collect()
 }
 
 fn current_database(run: &Run) -> &str {

@@ -163,3 +163,70 @@ fn asof_join_using_only_the_time_works_beside_a_semi_join_on_equal_columns() {
                      LEFT SEMI JOIN alarm AS a ON p.pump = a.pump";
     assert_eq!(sql.value(statement), json!(20));
 }
+
+#[test]
+fn asof_join_beside_another_join_may_end_with_a_semicolon_or_negate_a_condition() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    write_readings_and_an_alarm(&sql);
+
+    for joins in [
+        "ASOF JOIN weather AS w ON p.time >= w.time ASOF LEFT JOIN alarm AS a ON p.time >= a.time; -- the end",
+        "ASOF JOIN weather AS w USING (time) LEFT SEMI JOIN alarm AS a ON p.pump = a.pump;",
+        "ASOF JOIN weather AS w ON p.time >= w.time AND NOT degrees < 0",
+    ] {
+        let statement = format!("SELECT sum(degrees) FROM power AS p {joins}");
+        assert_eq!(sql.value(&statement), json!(20), "{statement}");
+    }
+}
+
+#[test]
+fn asof_join_using_only_the_time_is_refused_beside_any_other_condition_and_works_with_on_as_advised()
+ {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    write_readings_and_an_alarm(&sql);
+
+    for (join, levels) in [
+        (
+            "LEFT JOIN alarm AS a ON p.pump = a.pump AND during",
+            json!([null, null, 7, null]),
+        ),
+        ("JOIN alarm AS a ON p.time > a.time", json!([7, 7])),
+        (
+            "LEFT JOIN alarm AS a ON watts = level OR p.pump = a.pump",
+            json!([7, 7, 7, 7]),
+        ),
+        ("LEFT JOIN alarm AS a ON 1 = 1", json!([7, 7, 7, 7])),
+    ] {
+        let statement = format!(
+            "SELECT level, p.time BETWEEN a.time AND a.time + INTERVAL 5 MINUTE AS during \
+             FROM power AS p ASOF JOIN weather AS w USING (time) {join} ORDER BY watts"
+        );
+        let error = sql.error(&statement, 400);
+        assert!(error.contains("write ON a.time >= b.time"), "{error}");
+
+        let rows = sql.rows(&statement.replace("USING (time)", "ON p.time >= w.time"));
+        let found: Vec<_> = rows.as_array().unwrap().iter().map(|row| &row[0]).collect();
+        assert_eq!(json!(found), levels, "{join}");
+    }
+}
+
+#[test]
+fn asof_join_that_no_hash_join_can_run_becomes_a_merge_join_beside_a_join_on_equal_columns() {
+    let sandbox = Sandbox::new().with("sql", "memory_max_mb", "128");
+    let (_node, sql) = start_with_database(&sandbox);
+    write_readings_and_an_alarm(&sql);
+    let other_join = "LEFT JOIN alarm AS a ON p.pump = a.pump";
+
+    let too_large = format!(
+        "SELECT sum(b.n + level) FROM power AS p ASOF JOIN (SELECT toInt64(number) AS n FROM numbers(10000000)) AS b \
+         ON p.watts >= b.n {other_join}"
+    );
+    assert_eq!(sql.value(&too_large), json!(6 + 4 * 7));
+
+    let on_tags = format!(
+        "SELECT sum(b.level) FROM power AS p ASOF JOIN alarm AS b ON p.pump >= b.pump {other_join}"
+    );
+    assert_eq!(sql.value(&on_tags), json!(4 * 7));
+}
