@@ -128,6 +128,33 @@ fn rename_in_all_measurements_and_its_undo_say_nothing_of_old_tags_in_the_roll_u
 }
 
 #[test]
+fn undo_of_a_rename_in_all_measurements_warns_of_the_totals_that_were_stored_since() {
+    let home = Home::new(&readings(|_| "old"));
+    roll_up(
+        &home,
+        "daily",
+        "SELECT increase(v) AS v INTO days FROM kWh GROUP BY time(1d), id",
+    );
+    let last_day_ns = NEW_YEAR_NS + 48 * HOUR_NS;
+    execute(
+        home.node.client(),
+        &format!("DELETE FROM days WHERE time >= {last_day_ns}"),
+    );
+    let output = home.apply("UPDATE /.*/ SET id = 'new' WHERE id = 'old'", "undo");
+    follow(&home, &output, &[]);
+
+    let output = tools::run(&mut home.undo("undo"));
+    assert!(
+        output.contains("d.autogen.days has results that were stored after the correction"),
+        "{output}"
+    );
+
+    home.apply("UPDATE days SET id = 'old' WHERE id = 'new'", "later");
+    follow(&home, &output, &[]);
+    assert_eq!(totals(&home, "days", "old"), [71, 71], "{output}");
+}
+
+#[test]
 fn day_with_totals_under_both_names_is_right_after_the_advised_choice_and_the_backfill() {
     let home = Home::new(&readings(|hour| if hour < 30 { "old" } else { "new" }));
     roll_up(

@@ -268,6 +268,11 @@ impl Adviser<'_> {
             .is_some_and(|selection| !selection.has_time_bound);
 
         if self.is_corrected_itself(target) {
+            if self.effects.is_undo {
+                self.advice
+                    .preparations
+                    .insert(target.clone(), Preparation::LaterResults);
+            }
             return takes_whole_intervals;
         }
 

@@ -45,6 +45,8 @@ pub enum Preparation {
     Update(String),
     /// The undo of such an `UPDATE`.
     Undo,
+    /// A correction of the results that an undo has not reached, although it has restored the others.
+    LaterResults,
 }
 
 #[derive(Debug, Default)]
@@ -105,12 +107,20 @@ impl Advice {
 }
 
 fn describe_preparation(target: &Table, preparation: &Preparation) -> Vec<String> {
-    let Preparation::Update(clauses) = preparation else {
-        return vec![format!(
+    match preparation {
+        Preparation::Update(clauses) => describe_update(target, clauses),
+        Preparation::Undo => vec![format!(
             "If you have changed the tags in {target} too, undo that correction with its own file."
-        )];
-    };
+        )],
+        Preparation::LaterResults => vec![format!(
+            "Check whether {target} has results that were stored after the correction, or that the undo has skipped. Those \
+             still have the tags of the correction, and a backfill would count them twice. Give them the restored tags with a \
+             correction of their own, or else leave out the backfill."
+        )],
+    }
+}
 
+fn describe_update(target: &Table, clauses: &str) -> Vec<String> {
     vec![
         format!(
             "{target} keeps its results under the old tags, so a backfill alone would count them twice. Run this \
