@@ -20,7 +20,8 @@ pub fn advice_on_fractions(rejection: &WriteError, database: &str) -> Option<Str
     is_fraction.then(|| {
         format!(
             "to store the totals that have a fraction, run `ALTER MEASUREMENT {} ON {} ALTER FIELD {} TYPE float`, and then \
-             backfill the query. That field then refuses integers in all retention policies",
+             backfill the query. That field then refuses integers in all retention policies, so first set write.widen_integers = true \
+             if anything else writes integers to it",
             quote_ident(&conflict.measurement),
             quote_ident(database),
             quote_ident(&conflict.field)
