@@ -141,9 +141,14 @@ pub(super) fn give_up(config: &Config, recovery: &Recovery) -> nix::Result<()> {
         return Ok(());
     };
     if account.is_root() {
+        let further_step = if may_give_files_away() {
+            ""
+        } else {
+            ", and name that user in the service's `user:`, because this container lacks the capability DAC_OVERRIDE"
+        };
         tracing::warn!(
-            "the node stays root, because root owns its catalog. To change that, give its three directories to another user \
-             with `chown -R`"
+            "the node stays root, because root owns its catalog. To change that, stop it, and give its three directories to \
+             another user with `chown -R`{further_step}"
         );
         return Ok(());
     }

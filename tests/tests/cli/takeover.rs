@@ -10,12 +10,14 @@ use std::process::{Child, Command};
 use std::time::Duration;
 
 use process_tests::compose::image;
+use process_tests::disk::SmallDisk;
 use process_tests::node::{kill_and_reap, quote_path, signal};
 use process_tests::{Client, InfluxDb, Node, Sandbox, advice, tools, wait};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::first_start::influxdb_files::{USUAL_PLACES, container, influxdb_files, listing};
+use crate::first_start::sandbox_with_env;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -194,6 +196,82 @@ fn node_takes_over_every_layout_and_still_finds_its_copy_without_influxdbs_files
 }
 
 #[test]
+fn copy_inside_a_data_directory_that_is_mounted_alone_is_reported_and_lets_influxdb_run_again_as_root()
+ {
+    let files = files_with("m v=1 1");
+    let sandbox = in_image(
+        container(files.path(), ["volume/meta", "", "volume/wal"], &[], ""),
+        "hyperbytedb",
+    );
+    let data = sandbox.path().join("volume/data");
+    let _disk = SmallDisk::mount(&data, 400);
+    tools::run(
+        Command::new("cp")
+            .arg("-aT")
+            .arg(files.path().join("data"))
+            .arg(&data),
+    );
+
+    let node = sandbox.start();
+    let notes = notice(&node)["report"]["notes"].to_string();
+    assert!(
+        notes.contains("volume/data/hyperbytedb, inside InfluxDB's"),
+        "{notes}"
+    );
+    node.stop();
+
+    assert_eq!(notice(&sandbox.start())["warning"], Value::Null);
+    assert_eq!(values(start_influxdb_again(&sandbox).client()), json!([1]));
+}
+
+#[test]
+fn node_with_relative_paths_keeps_its_directories_in_an_image_that_works_elsewhere_as_root() {
+    let mut sandbox = Sandbox::new();
+    for key in ["data", "wal", "meta"] {
+        sandbox.set("storage", &format!("{key}_dir"), &format!("'./own/{key}'"));
+    }
+    let mut start_in = |target: &str| {
+        let working_dir = image::read(target).working_dir;
+        let preparation = format!(
+            "mkdir -p lib/hyperbytedb; mount --bind lib /var/lib; cd .{}",
+            working_dir.replace("/var", "")
+        );
+        sandbox.unshare("--mount", &preparation);
+        sandbox.launcher.extend(
+            ["env".to_string()]
+                .into_iter()
+                .chain(image_variables(target)),
+        );
+        sandbox.start()
+    };
+
+    let node = start_in("hyperbytedb");
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1");
+    node.stop();
+
+    assert_eq!(values(start_in("drop-in").client()), json!([1]));
+}
+
+#[test]
+fn limits_that_influxdbs_index_did_not_enforce_do_not_apply_in_the_image() {
+    let mut sandbox = in_image(
+        sandbox_with_env(&["INFLUXDB_DATA_INDEX_VERSION=tsi1"]),
+        "hyperbytedb",
+    );
+    let has_limit = |sandbox: &Sandbox| {
+        let settings = tools::run(&mut sandbox.command(&["config", "show"]));
+        !settings.contains("max_tag_values_per_measurement = 0")
+    };
+    assert!(!has_limit(&sandbox));
+
+    sandbox
+        .launcher
+        .push("INFLUXDB_DATA_INDEX_VERSION=inmem".to_string());
+    assert!(has_limit(&sandbox));
+}
+
+#[test]
 fn influxdb_that_never_had_a_database_is_taken_over() {
     let files = InfluxDb::start().stop();
     let places = ["volume/meta", "volume/data", ""];
@@ -278,7 +356,15 @@ fn second_switch_warns_and_its_advice_keeps_the_points_of_both_servers() {
 
 #[test]
 fn report_stays_on_the_overview_until_it_is_dismissed() {
-    let files = influxdb_files();
+    let influxdb = InfluxDb::start();
+    influxdb
+        .client()
+        .run("CREATE DATABASE d; CREATE USER anna WITH PASSWORD 'old'");
+    influxdb.client().write("d", "m v=1 1");
+    influxdb
+        .client()
+        .run("ALTER RETENTION POLICY autogen ON d DURATION 30d");
+    let files = influxdb.stop();
     let sandbox = on_volume(files.path(), &[]);
     sandbox.start().stop();
 
@@ -290,6 +376,12 @@ fn report_stays_on_the_overview_until_it_is_dismissed() {
     );
     assert!(
         report["notes"].to_string().contains("anybody has access"),
+        "{report}"
+    );
+    assert!(
+        report["notes"]
+            .to_string()
+            .contains("not copied: 1 × older than"),
         "{report}"
     );
 

@@ -13,9 +13,9 @@ use config::volume::{
 use super::copy::staging_directory;
 use super::{VolumeError, shell_quote};
 
-const EXPECTS_V2: &str = " These are the files of InfluxDB 1.x, but the container has the variables, the settings or the volume \
-    of 2.x. If InfluxDB 2.x ran here, mount the volume with its influxd.bolt. If it was 1.x, remove DOCKER_INFLUXDB_INIT_* \
-    and whatever else is meant for 2.x, and the node takes over by itself.";
+const EXPECTS_V2: &str = "the container has the variables, the settings or the volume of InfluxDB 2.x, but only the files of \
+    InfluxDB 1.x, which may be left over from an upgrade. If 2.x ran here, mount the volume with its influxd.bolt. If 1.x ran here, \
+    remove DOCKER_INFLUXDB_INIT_* and whatever else is meant for 2.x. The node then takes over by itself.";
 
 /// A migration that the owner can make by hand, in place of a takeover.
 pub(super) struct ManualMigration<'a> {
@@ -38,8 +38,8 @@ pub(super) fn refusal(
     };
 
     match obstacle {
-        Obstacle::NotAutomatic => migration.with_variables(""),
-        Obstacle::ExpectsV2 => migration.with_variables(EXPECTS_V2),
+        Obstacle::NotAutomatic => VolumeError::InfluxDbFiles(migration.with_variables()),
+        Obstacle::ExpectsV2 => VolumeError::InfluxDbFiles(format!("{EXPECTS_V2}\n\nOtherwise: {}", migration.with_variables())),
         Obstacle::ClusterOrS3 => migration.instead_of_takeover(
             "the settings have a cluster or S3, which may have other data already",
             "If this is the first node of a new cluster, and its S3 bucket is empty, copy the data with this command",
@@ -78,9 +78,17 @@ impl ManualMigration<'_> {
         ))
     }
 
-    /// The message for a migration into a directory that the node uses only once its settings name it. `remark` has further
-    /// sentences, each after a space.
-    fn with_variables(&self, remark: &str) -> VolumeError {
+    /// The message for a takeover whose cause of failure no command can get past.
+    pub fn without_command(&self, cause: &str, remedy: &str) -> VolumeError {
+        VolumeError::InfluxDbFiles(format!(
+            "cannot take over the data of the InfluxDB in {}: {cause}. {remedy}. InfluxDB's files are unchanged, so to go back, \
+             restore the image's name. See docs/reference/drop-in.md",
+            self.found()
+        ))
+    }
+
+    /// The message for a migration into a directory that the node uses only once its settings name it.
+    fn with_variables(&self) -> String {
         let reason = match copy_time(self.target) {
             Some(time) => format!(
                 "A copy of them was made in {} at {time}. If InfluxDB has not run since, only the variables below are \
@@ -91,9 +99,9 @@ impl ManualMigration<'_> {
             None => "Stop InfluxDB and migrate them".to_string(),
         };
 
-        VolumeError::InfluxDbFiles(format!(
+        format!(
             "found the files of an InfluxDB in {}, and will not start empty beside them. {reason}, as a user who \
-             can read them. This does not change them.{}{remark}\n\n{}\n\
+             can read them. This does not change them.{}\n\n{}\n\
              Then start this node with these variables:\n\n{}\n\
              To start empty instead, give the node directories of its own and set {IGNORE_VARIABLE}=true. See \
              docs/reference/drop-in.md",
@@ -101,11 +109,21 @@ impl ManualMigration<'_> {
             self.metadata_remark(),
             self.commands(""),
             node_variables(self.target, self.source.is_v2())
-        ))
+        )
+    }
+
+    /// Adds to the cause of a failure that InfluxDB's metadata cannot be seen, if that is so.
+    pub fn with_metadata_remark(&self, cause: String) -> String {
+        let remark = self.metadata_remark();
+        if remark.is_empty() {
+            cause
+        } else {
+            format!("{cause}.{remark}")
+        }
     }
 
     /// A sentence after a space if InfluxDB's metadata cannot be seen, and otherwise nothing.
-    pub fn metadata_remark(&self) -> String {
+    fn metadata_remark(&self) -> String {
         match self.source {
             InfluxDbFiles::V1(directories) if !directories.has_metadata() => format!(
                 " InfluxDB's meta.db is missing from {}, or cannot be read. The migration needs it: mount it there, or \

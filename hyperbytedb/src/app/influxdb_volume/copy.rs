@@ -31,6 +31,9 @@ use crate::http::TakeoverReport;
 /// The state file of `migrate finish`, which stays beside the node's directories.
 pub(super) const STATE_FILE: &str = "migration.jsonl";
 
+/// A worker takes up to 64 MiB, and the temporary node needs the rest.
+const MEMORY_BYTES_PER_WORKER: u64 = 256 << 20;
+
 const UNPROTECTED_NOTE: &str = "InfluxDB has users, but none of this node's settings turns authentication on, so anybody has \
     access. If InfluxDB asked for passwords, set HYPERBYTEDB__AUTH__ENABLED=true, or auth.enabled = true in the node's file";
 
@@ -172,7 +175,13 @@ impl VolumeCopy<'_> {
             .finish_command(&node, root, &scratch, &receivers)
             .map_err(io_error(&scratch))?;
         let (status, outcome) = self.migrate(command, &mut node, root)?;
-        let report = self.complete_accounts(&node, outcome.notes)?;
+        let mut report = self.complete_accounts(&node, outcome.notes)?;
+        if self.is_takeover
+            && let Some(note) = self.note_on_place(root)
+        {
+            self.output.say(&format!("note: {note}"));
+            report.notes.push(note);
+        }
         node.stop(self.is_cancelled)?;
 
         if !self.is_forced
@@ -187,15 +196,27 @@ impl VolumeCopy<'_> {
         if self.is_takeover {
             staging.write_readable(
                 takeover_file::FILE_NAME,
-                &takeover_file::text(is_v2, &receivers),
+                &takeover_file::text(is_v2, &receivers, self.config),
             )?;
+            // After another copy, InfluxDB may go on with the databases that were not selected.
+            let record = CopyRecord::new(self.source.inventory.clone(), report);
+            staging.write_json(record::FILE_NAME, &record)?;
         }
-        let record = CopyRecord::new(
-            self.source.inventory.clone(),
-            self.is_takeover.then_some(report),
-        );
-        staging.write_json(record::FILE_NAME, &record)?;
         Ok(status)
+    }
+
+    /// Warns an owner who would remove InfluxDB's data directory with the node's in it.
+    fn note_on_place(&self, root: &Path) -> Option<String> {
+        let InfluxDbFiles::V1(directories) = &self.source.files else {
+            return None;
+        };
+
+        root.starts_with(&directories.data).then(|| {
+            format!(
+                "the node's data is in {}, inside InfluxDB's data directory, so keep that when you remove InfluxDB's files",
+                root.with_extension("").display()
+            )
+        })
     }
 
     /// InfluxDB 2.x has no limit on the values of a tag, and after a takeover the node has none either.
@@ -247,7 +268,9 @@ impl VolumeCopy<'_> {
                     .iter()
                     .map(|origin| format!("--allowed-origin={origin}")),
             )
+            .args(self.is_takeover.then_some("--in-takeover"))
             .args(self.is_forced.then_some("--force"))
+            .arg(format!("--workers={}", worker_count(self.config)))
             .args(&self.arguments);
 
         self.source.add_options(&mut command, scratch)?;
@@ -345,6 +368,12 @@ impl VolumeCopy<'_> {
         }
         Ok(TakeoverReport { summary, notes })
     }
+}
+
+/// One for each core, as far as the memory that the node has been given allows.
+fn worker_count(config: &Config) -> u64 {
+    let within_memory = config.memory().bytes / MEMORY_BYTES_PER_WORKER;
+    within_memory.clamp(1, config::core_count() as u64)
 }
 
 /// Gives all that lies in a directory, and the directory itself, to an account.

@@ -19,6 +19,7 @@ const FILE_NAME: &str = "failure.json";
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Circumstances {
     source: Inventory,
+    last_change: Option<(i64, i64)>,
     /// The size and the time of the program's file, since builds that are not released share a version.
     build: Option<(u64, i64)>,
     limits: Option<String>,
@@ -35,6 +36,7 @@ impl Circumstances {
         let program = std::env::current_exe().and_then(fs::metadata);
         Self {
             source: source.clone(),
+            last_change: source.last_change(),
             build: program.ok().map(|file| (file.len(), file.mtime())),
             limits: limits(config).changed_to_toml().ok(),
         }

@@ -1,4 +1,4 @@
-//! `takeover.json`: which files of InfluxDB a copy was made from, and what the owner should know about it.
+//! `takeover.json`: which files of InfluxDB a takeover has copied, and what the owner should know about it.
 //!
 //! An owner who goes back to InfluxDB and switches again would otherwise get the first copy, without the points in between.
 
@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use chrono::{DateTime, Utc};
-use config::{Config, takeover_file};
+use config::{Config, takeover_file, volume};
 use influxdb_files::Inventory;
 use serde::{Deserialize, Serialize};
 
@@ -27,13 +27,12 @@ const MACHINE_STEPS: &str = "run `sudo hyperbytedb take-over --undo`, which name
 pub(super) struct CopyRecord {
     /// Seconds since 1970.
     copied_at: i64,
-    /// `None` after a plain `migrate-volume`, whose report the owner has read on the terminal.
-    report: Option<TakeoverReport>,
+    report: TakeoverReport,
     source: Inventory,
 }
 
 impl CopyRecord {
-    pub fn new(source: Inventory, report: Option<TakeoverReport>) -> Self {
+    pub fn new(source: Inventory, report: TakeoverReport) -> Self {
         Self {
             copied_at: Utc::now().timestamp(),
             report,
@@ -48,7 +47,7 @@ impl CopyRecord {
         let steps = if machine::has_taken_over() {
             MACHINE_STEPS.to_string()
         } else {
-            container_steps(root, time)
+            volume_steps(root, time)
         };
 
         Some(format!(
@@ -60,15 +59,25 @@ impl CopyRecord {
     }
 }
 
-fn container_steps(root: &Path, copied_at: DateTime<Utc>) -> String {
+fn volume_steps(root: &Path, copied_at: DateTime<Utc>) -> String {
     let aside =
         shell_quote(&root.with_added_extension(copied_at.format("%Y%m%d-%H%M%S").to_string()));
+    let root = shell_quote(root);
+    let copy_again = if volume::may_take_over() {
+        format!(
+            "With Compose, that is `docker compose run --rm --user root --entrypoint mv SERVICE {root} {aside}`. Start the node, \
+             which copies InfluxDB's data again"
+        )
+    } else {
+        format!(
+            "Copy InfluxDB's data again with `hyperbytedb migrate-volume --take-over`, into {root}, and only then start the node"
+        )
+    };
 
     format!(
-        "stop this node and InfluxDB, run `mv {} {aside}`, and start the node, which copies InfluxDB's data again. Then add this \
-         node's points with `hyperbytedb restore --merge --from {aside} --apply`. If you do not need InfluxDB's newer points, \
-         remove its files instead. See docs/reference/drop-in.md#a-second-switch",
-        shell_quote(root)
+        "stop this node and InfluxDB, and run `mv {root} {aside}`. {copy_again}. Then add this node's points with \
+         `hyperbytedb restore --merge --from {aside} --apply`. If you do not need InfluxDB's newer points, remove its files \
+         instead, but keep {root}. See docs/reference/drop-in.md#a-second-switch"
     )
 }
 
@@ -99,7 +108,7 @@ pub fn read_notice(config: &Config) -> TakeoverNotice {
         tracing::warn!("{warning}");
     }
     TakeoverNotice {
-        report: record.report,
+        report: Some(record.report),
         dismissal_file: root.join(DISMISSAL_FILE),
         warning,
     }

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io::ErrorKind;
 use std::os::fd::OwnedFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -28,8 +29,12 @@ const SOURCE_FILE: &str = "source.json";
 /// The number of last lines of the migration's output that a failure repeats.
 const MAX_REPORT_LINES: usize = 60;
 
-const ACCESS_REMEDY: &str = "The image hyperbytedb-drop-in starts as root, as InfluxDB's does, and takes over whoever owns the \
-    volume, unless that is read-only or the service has a `user:`. To keep this image and this user, run this command as root";
+const ACCESS_REMEDY: &str = "The image hyperbytedb-drop-in starts as root, as InfluxDB's does, and so can use any volume if the \
+    service has no `user:`. It also serves a copy that exists already, which this user may be unable to see. To make a first copy \
+    for this image and this user, run this command as root";
+const READ_ONLY_REMEDY: &str = "Mount the volume without `:ro`. Or mount another volume, such as /copy, and set \
+    HYPERBYTEDB__STORAGE__DATA_DIR, HYPERBYTEDB__STORAGE__WAL_DIR and HYPERBYTEDB__STORAGE__META_DIR to `files`, `wal` and `meta` in \
+    a new directory on it, such as /copy/hyperbytedb";
 const SPACE_REMEDY: &str = "Free some space, and start this node again. The copy is often smaller than InfluxDB's files, so you \
     can also try this command, which does not estimate";
 const LASTING_REMEDY: &str = "The node tries again once InfluxDB's files, the limits in the settings or this program have changed. \
@@ -208,7 +213,7 @@ impl Takeover {
         }
 
         staging.publish()?;
-        tracing::info!("takeover: all values are equal, and InfluxDB's files are unchanged");
+        tracing::info!("takeover: all copied values are equal, and InfluxDB's files are unchanged");
         Ok(())
     }
 
@@ -222,31 +227,54 @@ impl Takeover {
 
     fn explain(&self, error: &TakeoverError) -> VolumeError {
         let migration = self.by_hand();
-        let mut cause = error.to_string();
         let (remedy, options) = match error {
             TakeoverError::NoSpace(_) => (SPACE_REMEDY, ""),
             TakeoverError::Migration {
                 is_lasting: true, ..
             } => (LASTING_REMEDY, " --force"),
-            TakeoverError::Copy(error) => match denied_path(error) {
-                Some(path) => {
-                    cause = format!(
-                        "user {} may not use {}",
-                        Account::current().user,
-                        path.display()
-                    );
-                    (ACCESS_REMEDY, "")
-                }
-                None => (OTHER_REMEDY, ""),
-            },
             TakeoverError::Migration { .. } => (OTHER_REMEDY, ""),
+            TakeoverError::Copy(error) => match io_cause(error) {
+                Some((_, ErrorKind::ReadOnlyFilesystem)) => {
+                    return migration.without_command(&error.to_string(), READ_ONLY_REMEDY);
+                }
+                Some((path, ErrorKind::PermissionDenied)) => return self.explain_denial(path),
+                _ => (OTHER_REMEDY, ""),
+            },
         };
+        migration.instead_of_takeover(
+            &migration.with_metadata_remark(error.to_string()),
+            remedy,
+            options,
+        )
+    }
 
-        let remark = migration.metadata_remark();
-        if !remark.is_empty() {
-            cause = format!("{cause}.{remark}");
+    fn explain_denial(&self, path: &Path) -> VolumeError {
+        let migration = self.by_hand();
+        let account = Account::current();
+        let cause = format!("user {} may not use {}", account.user, path.display());
+
+        // Root is denied only if the container has dropped its capabilities, or a network share maps it to another user.
+        let owner = self
+            .files
+            .volume()
+            .metadata()
+            .ok()
+            .filter(|volume| account.is_root() && volume.uid() != account.user);
+        match owner {
+            Some(volume) => {
+                let remedy = format!(
+                    "Add `user: \"{}:{}\"` to the service, which is the owner of the volume",
+                    volume.uid(),
+                    volume.gid()
+                );
+                migration.without_command(&cause, &remedy)
+            }
+            None => migration.instead_of_takeover(
+                &migration.with_metadata_remark(cause),
+                ACCESS_REMEDY,
+                "",
+            ),
         }
-        migration.instead_of_takeover(&cause, remedy, options)
     }
 }
 
@@ -263,19 +291,13 @@ fn discard_outdated_attempts(staging: &Staging) -> Result<(), CopyError> {
     Ok(())
 }
 
-/// The path of an error that another user would not have met.
-fn denied_path(error: &CopyError) -> Option<&Path> {
-    let (CopyError::Io { path, error }
-    | CopyError::Source(influxdb_files::Error::Read {
-        path,
-        source: error,
-    })) = error
-    else {
-        return None;
-    };
-    matches!(
-        error.kind(),
-        ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem
-    )
-    .then_some(path)
+fn io_cause(error: &CopyError) -> Option<(&Path, ErrorKind)> {
+    match error {
+        CopyError::Io { path, error }
+        | CopyError::Source(influxdb_files::Error::Read {
+            path,
+            source: error,
+        }) => Some((path, error.kind())),
+        _ => None,
+    }
 }

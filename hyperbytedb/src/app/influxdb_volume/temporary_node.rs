@@ -105,13 +105,14 @@ impl Drop for ChildProcess {
     }
 }
 
-/// The settings that decide whether the temporary node accepts a point. They are those of the node that will use the result.
+/// The settings that decide whether the temporary node accepts a point, and how much memory it takes. They are those of the node that will use the result.
 pub(super) fn limits(config: &Config) -> Config {
     let mut limits = Config {
         cardinality: config.cardinality.clone(),
         write: config.write.clone(),
         ..Config::default()
     };
+    limits.server.memory_mb = config.server.memory_mb;
     limits.storage.disk_min_free_mb = config.storage.disk_min_free_mb;
     limits
 }

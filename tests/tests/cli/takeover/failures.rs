@@ -155,6 +155,68 @@ fn differing_values_are_remembered_until_the_source_changes_and_the_advised_comm
 }
 
 #[test]
+fn corrupt_file_is_tried_again_once_its_intact_twin_is_put_back() {
+    let influxdb = InfluxDb::start_with(&[("INFLUXDB_DATA_CACHE_SNAPSHOT_MEMORY_SIZE", "1")]);
+    influxdb.client().run("CREATE DATABASE d");
+    influxdb.client().write("d", "m v=1 1");
+    wait::until("InfluxDB has written a file", TIMEOUT, || {
+        find_files(influxdb.directory(), ".tsm").pop()
+    });
+    let files = influxdb.stop();
+    let sandbox = on_volume(files.path(), &[]);
+    let file = find_files(&sandbox.path().join("volume/data"), ".tsm").remove(0);
+    let intact = fs::read(&file).unwrap();
+    let mut corrupt = intact.clone();
+    corrupt[12] ^= 0xff;
+
+    fs::write(&file, corrupt).unwrap();
+    assert!(failure(&sandbox).contains("checksum mismatch"));
+
+    fs::write(&file, intact).unwrap();
+    assert_eq!(values(sandbox.start().client()), json!([1]));
+}
+
+#[test]
+fn catalog_that_this_user_may_not_read_is_not_reported_as_lost() {
+    let files = files_with("m v=1 1");
+    let sandbox = on_volume(files.path(), &[]);
+    sandbox.start().stop();
+    let catalog = sandbox.path().join("volume/hyperbytedb/meta");
+
+    fs::set_permissions(&catalog, Permissions::from_mode(0o000)).unwrap();
+    let message = failure(&sandbox);
+    fs::set_permissions(&catalog, Permissions::from_mode(0o700)).unwrap();
+
+    assert!(
+        message.contains("cannot write to it") && !message.contains("no catalog"),
+        "{message}"
+    );
+}
+
+#[test]
+fn read_only_volume_is_taken_over_into_other_directories_as_advised_as_root() {
+    let files = files_with("m v=1 1");
+    let mut sandbox = on_volume(files.path(), &[]);
+    let variables = sandbox.launcher.clone();
+    sandbox.unshare("--mount", "mount --bind -o ro volume volume");
+    sandbox.launcher.extend(variables);
+    let message = failure(&sandbox);
+    assert!(
+        message.contains("in a new directory") && !message.contains("migrate-volume"),
+        "{message}"
+    );
+
+    for (key, name) in [
+        ("data_dir", "files"),
+        ("wal_dir", "wal"),
+        ("meta_dir", "meta"),
+    ] {
+        sandbox.set("storage", key, &format!("'copy/{name}'"));
+    }
+    assert_eq!(values(sandbox.start().client()), json!([1]));
+}
+
+#[test]
 fn settings_with_s3_or_a_cluster_refuse_the_takeover_and_the_advised_command_needs_no_variables() {
     let files = files_with("m v=1 1");
     let s3 = [

@@ -34,7 +34,15 @@ fn setting(sandbox: &Sandbox, section: &str, key: &str) -> toml::Value {
 fn node_from_2x_requires_credentials_despite_leftovers_of_1x_unless_our_own_key_opens_it() {
     let mut files = V2Files::new();
     files.remove_bucket_with_shared_name();
-    let mut sandbox = container(&files, &["INFLUXDB_HTTP_AUTH_ENABLED=false"]);
+    let leftovers = [
+        "INFLUXDB_HTTP_AUTH_ENABLED=false",
+        "INFLUXDB_HTTP_SHARED_SECRET=left-over",
+        "INFLUXDB_UDP_1_ENABLED=true",
+        "INFLUXDB_UDP_1_BIND_ADDRESS=127.0.0.1:0",
+        "INFLUXDB_GRAPHITE_ENABLED=true",
+        "INFLUXDB_GRAPHITE_BIND_ADDRESS=127.0.0.1:0",
+    ];
+    let mut sandbox = container(&files, &leftovers);
 
     let node = sandbox.start();
     assert_eq!(node.client().get("/query?q=SHOW+DATABASES").status, 401);
@@ -58,6 +66,11 @@ fn node_from_2x_requires_credentials_despite_leftovers_of_1x_unless_our_own_key_
         format!("InfluxDB's data has arrived with 3 users, {tokens} tokens and 0 dashboards.");
     assert_eq!(report["summary"], summary);
     assert!(report["notes"].to_string().contains("former"), "{report}");
+    for protocol in ["UDP", "Graphite"] {
+        assert_eq!(node.listener_addresses(protocol), []);
+    }
+    let settings = tools::run(&mut sandbox.command(&["config", "show"]));
+    assert!(settings.contains("jwt_secret = \"\""), "{settings}");
     node.stop();
 
     sandbox.set("auth", "enabled", "false");
@@ -92,6 +105,9 @@ fn active_tasks_that_send_stay_active_and_their_receivers_add_to_the_owners() {
         true,
     );
     files.add_sender(0xf5, "unknown", "secrets.get(key: \"absent\")", true);
+    let with_link =
+        format!("\"http://127.0.0.1:1/key\", data: bytes(v: \"http://localhost:{port}/orgs\")");
+    files.add_sender(0xf6, "linked", &with_link, true);
     let owners = "HYPERBYTEDB__NOTIFICATIONS__ALLOWED_ORIGINS=http://127.0.0.1:4";
     let sandbox = container(&files, &[owners]).with("server", "port", &port);
 
@@ -103,7 +119,7 @@ fn active_tasks_that_send_stay_active_and_their_receivers_add_to_the_owners() {
         .iter()
         .map(|task| task["name"].clone())
         .collect();
-    assert_eq!(active, json!(["written", "secret"]));
+    assert_eq!(active, json!(["written", "secret", "linked"]));
 
     let notes = get(&node, "/api/v1/takeover")["report"]["notes"].to_string();
     for (name, has_note) in [
@@ -112,6 +128,7 @@ fn active_tasks_that_send_stay_active_and_their_receivers_add_to_the_owners() {
         ("paused", true),
         ("own", true),
         ("unknown", true),
+        ("linked", true),
     ] {
         assert_eq!(
             notes.contains(&format!("task \\\"{name}\\\"")),

@@ -23,6 +23,7 @@ use super::native_file::NativeFile;
 use super::repeated::instance_path;
 use super::sources::Settings;
 use super::variables::{InfluxDbVariables, PREFIX};
+use super::volume;
 
 /// The variable that names InfluxDB's configuration file. Our image sets it to [`IMAGE_CONFIG_PATH`]. Elsewhere, only
 /// `influxd` reads that path by default, because it may belong to an InfluxDB on the same machine.
@@ -82,7 +83,28 @@ impl InfluxDbSettings {
                 .map_err(|error| format!("{CONFIG_PATH_VARIABLE}: {path}: {error}"))?,
             None => Table::new(),
         };
-        Ok(Self::new(&file, environment))
+
+        let mut settings = Self::new(&file, environment);
+        if volume::is_in_image() {
+            settings.lift_unenforced_limits();
+        }
+        Ok(settings)
+    }
+
+    /// With `tsi1`, InfluxDB does not enforce even the defaults of these limits, so the data that a node takes over may be far
+    /// above them.
+    pub(super) fn lift_unenforced_limits(&mut self) {
+        if self.keys.get("data.index-version") != Some(&"tsi1".into()) {
+            return;
+        }
+
+        for name in ["max_series_per_database", "max_tag_values_per_measurement"] {
+            set_key(
+                &mut self.converted.settings,
+                &format!("cardinality.{name}"),
+                0,
+            );
+        }
     }
 
     pub(super) fn new(file: &Table, environment: BTreeMap<String, String>) -> Self {

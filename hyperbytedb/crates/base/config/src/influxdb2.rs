@@ -18,7 +18,7 @@ pub use self::settings::{Effect, SETTINGS, is_unmet, variable_name};
 use super::Config;
 use super::convert::set_key;
 use super::sources::Settings;
-use super::volume::{has_store, is_on_volume};
+use super::volume::{IMAGE_VARIABLE, has_store, is_on_volume};
 
 /// The prefix of the variables with which InfluxDB's image sets up a new server.
 pub const INIT_PREFIX: &str = "DOCKER_INFLUXDB_INIT_";
@@ -28,7 +28,7 @@ pub const IMAGE_DATA_ROOT: &str = "/var/lib/hyperbytedb";
 /// start. Earlier versions ignored that address, and their nodes must stay where their clients find them.
 pub const FOLLOWS_FILE_MARKER: &str = "follows-influxdb2-address";
 pub(crate) const BIND_VARIABLE: &str = "INFLUXD_HTTP_BIND_ADDRESS";
-pub(crate) const IMAGE_VOLUME: &str = "/var/lib/influxdb2";
+const IMAGE_VOLUME: &str = "/var/lib/influxdb2";
 pub(crate) const BOLT_NAME: &str = "influxd.bolt";
 const IMAGE_CONFIG_DIRECTORY: &str = "/etc/influxdb2";
 /// The variable that our image sets, the directory in it, and the key.
@@ -55,6 +55,26 @@ fn has_image_directories(environment: &BTreeMap<String, String>) -> bool {
     })
 }
 
+/// Returns true if the usual paths of InfluxDB 2.x's image count. Variables that are left over from 1.x move only the node's
+/// directories. But earlier versions then ignored those paths, and their nodes must go on as their clients know them.
+fn has_image_paths(
+    environment: &BTreeMap<String, String>,
+    has_catalog: &dyn Fn(&Path) -> bool,
+) -> bool {
+    let (meta_variable, ..) = DIRECTORIES[0];
+    let is_earlier_node = environment
+        .get(meta_variable)
+        .map(Path::new)
+        .is_some_and(|meta_dir| {
+            has_catalog(meta_dir) && !meta_dir.join(FOLLOWS_FILE_MARKER).exists()
+        });
+    let has_image_variable = environment
+        .get(IMAGE_VARIABLE)
+        .is_some_and(|value| value == "true");
+
+    has_image_directories(environment) || has_image_variable && !is_earlier_node
+}
+
 /// What a node takes over from the container of an InfluxDB 2.x.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct V2Container {
@@ -70,7 +90,7 @@ pub(crate) struct V2Container {
 
 impl V2Container {
     pub fn detect(environment: &BTreeMap<String, String>) -> Self {
-        let is_in_container = has_image_directories(environment)
+        let is_in_container = has_image_paths(environment, &has_store)
             || environment.keys().any(|name| name.starts_with(INIT_PREFIX));
         let path = environment.get(CONFIG_VARIABLE).map(String::as_str);
         let path = path.or(is_in_container.then_some(IMAGE_CONFIG_DIRECTORY));
@@ -99,7 +119,7 @@ impl V2Container {
                 .map(|setting| PathBuf::from(&setting.value))
         };
 
-        let is_in_image = has_image_directories(environment);
+        let is_in_image = has_image_paths(environment, has_catalog);
         let usual = Path::new(IMAGE_VOLUME);
         let bolt_path = path(BOLT_PATH).or_else(|| is_in_image.then(|| usual.join(BOLT_NAME)));
         let configured = bolt_path.as_deref().and_then(Path::parent);
@@ -116,7 +136,7 @@ impl V2Container {
         if data_root.is_none() && !volumes.is_empty() && !has_catalog(&own_meta) {
             data_root = volumes.first();
         }
-        if data_root.is_some() && is_on_volume(&own_meta) {
+        if data_root.is_some() && (is_on_volume(&own_meta) || !has_image_directories(environment)) {
             data_root = None;
         }
 
@@ -270,6 +290,20 @@ mod tests {
         assert_eq!(settings_for(&elsewhere, &["/data"]), moved("/data"));
         let init = [("DOCKER_INFLUXDB_INIT_MODE", "setup")];
         assert_eq!(settings_for(&init, &[]), (true, None));
+    }
+
+    #[test]
+    fn variable_that_is_left_over_from_1x_opens_only_a_node_that_was_open_before() {
+        let leftover = [
+            (IMAGE_VARIABLE, "true"),
+            ("INFLUXDB_DATA_DIR", "/var/lib/influxdb/data"),
+        ];
+
+        assert_eq!(settings_for(&leftover, &[IMAGE_VOLUME]), (true, None));
+        assert_eq!(
+            settings_with_data(&leftover, &[IMAGE_VOLUME], IMAGE_DATA_ROOT),
+            (false, None)
+        );
     }
 
     #[test]

@@ -22,9 +22,10 @@ const HEADER: &str = "\
 
 ";
 
-/// The text of the file. `receivers` are the origins to which InfluxDB's active tasks send.
+/// The text of the file. `receivers` are the origins to which InfluxDB's active tasks send. `config` is the node's
+/// configuration without the file.
 #[must_use]
-pub fn text(is_v2: bool, receivers: &[String]) -> String {
+pub fn text(is_v2: bool, receivers: &[String], config: &Config) -> String {
     let mut settings = Table::new();
     // InfluxDB 1.x has settings of its own for authentication, which the node goes on reading.
     if is_v2 {
@@ -35,6 +36,14 @@ pub fn text(is_v2: bool, receivers: &[String]) -> String {
             "cardinality.max_tag_values_per_measurement",
             0,
         );
+
+        // InfluxDB 2.x has ignored these settings of 1.x, each of which lets somebody in.
+        for (listener, _) in config.listeners() {
+            set_key(&mut settings, &format!("{}.enabled", listener.path), false);
+        }
+        if !config.auth.jwt_secret.is_empty() {
+            set_key(&mut settings, "auth.jwt_secret", "");
+        }
     }
     if !receivers.is_empty() {
         set_key(

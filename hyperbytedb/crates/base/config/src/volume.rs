@@ -19,12 +19,12 @@ pub use self::choice::Obstacle;
 use self::choice::{DirectoryChoice, DirectoryFacts, SourceVersion, StartChoice, StartFacts};
 pub use self::layout::InfluxDbDirectories;
 use self::layout::{DirectoryKind, InfluxDbLayout};
-use crate::influxdb2::{BOLT_NAME, IMAGE_DATA_ROOT, IMAGE_VOLUME};
+use crate::influxdb2::{BOLT_NAME, IMAGE_DATA_ROOT};
 use crate::{Config, Storage};
 
 /// The variable that our images set. Elsewhere, InfluxDB's files may belong to a service that is still in use, so a node
 /// never takes over by itself.
-const IMAGE_VARIABLE: &str = "HYPERBYTEDB_IN_IMAGE";
+pub(crate) const IMAGE_VARIABLE: &str = "HYPERBYTEDB_IN_IMAGE";
 /// The variable that lets a new node start although an InfluxDB's files are nearby.
 pub const IGNORE_VARIABLE: &str = "HYPERBYTEDB_IGNORE_INFLUXDB_FILES";
 /// The directory on a volume for a node that cannot use the volume itself.
@@ -125,9 +125,11 @@ impl Storage {
 /// Moves the node's directories to where they are, or should be, on the volumes of a container. `is_set` says whether
 /// the owner has set a key, which then stays as it is.
 pub(crate) fn place_directories(config: &mut Config, is_set: &dyn Fn(&str) -> bool) {
-    if !is_on(IMAGE_VARIABLE) {
+    if !is_in_image() {
         return;
     }
+
+    follow_default_image(&mut config.storage);
 
     let movable: Vec<DirectoryKind> = DirectoryKind::ALL
         .into_iter()
@@ -142,6 +144,19 @@ pub(crate) fn place_directories(config: &mut Config, is_set: &dyn Fn(&str) -> bo
         for kind in movable {
             kind.set(&mut config.storage, &root.join(kind.node_name()));
         }
+    }
+}
+
+/// Finds a node with relative paths that the default image has started, which works in another directory than `drop-in`.
+fn follow_default_image(storage: &mut Storage) {
+    let working_directory = Path::new(IMAGE_DATA_ROOT);
+    if storage.has_catalog() || !has_store(&working_directory.join(&storage.meta_dir)) {
+        return;
+    }
+
+    for kind in DirectoryKind::ALL {
+        let directory = working_directory.join(kind.setting(storage));
+        kind.set(storage, &directory);
     }
 }
 
@@ -215,7 +230,13 @@ fn existing_subdirectory(config: &Config, layout: &InfluxDbLayout) -> Option<Pat
     volumes
         .map(|volume| volume.join(SUBDIRECTORY))
         .filter(|root| root != Path::new(IMAGE_DATA_ROOT))
-        .find(|root| has_node_directory(root) || root.is_dir() && is_forbidden(&root.join("meta")))
+        .find(|root| has_node_directory(root) || is_private_subdirectory(root))
+}
+
+/// Returns true for the subdirectory of a volume in which this user may not look for a catalog.
+fn is_private_subdirectory(root: &Path) -> bool {
+    let is_subdirectory = root.ends_with(SUBDIRECTORY) && root != Path::new(IMAGE_DATA_ROOT);
+    is_subdirectory && root.is_dir() && is_forbidden(&root.join("meta/CURRENT"))
 }
 
 /// The directory in which all three of the node's directories would be created, if the account to which the node will
@@ -242,6 +263,14 @@ pub fn plan_start(config: &Config) -> StartPlan {
     if config.storage.has_catalog() && !is_mixed {
         return StartPlan::Serve;
     }
+    // A catalog that another user has made is not lost. The check of the permissions says how to reach it.
+    if config
+        .storage
+        .common_root()
+        .is_some_and(|root| is_private_subdirectory(&root))
+    {
+        return StartPlan::Serve;
+    }
 
     let Some(source) = find_source(config, &layout) else {
         let mut unused = find_unused_volumes(&layout).into_iter();
@@ -259,7 +288,7 @@ pub fn plan_start(config: &Config) -> StartPlan {
         .filter(|root| is_on_volume(root) || !is_on_volume(source.volume()));
     let choice = choice::choose_start(StartFacts {
         source: source.version(),
-        may_take_over: is_on(IMAGE_VARIABLE) && !is_on(IGNORE_VARIABLE),
+        may_take_over: may_take_over(),
         has_unused_migration: has_store(&migrated.join("meta")),
         is_root_vacant: root.as_deref().is_some_and(is_vacant),
         is_root_subdirectory: root == Some(source.volume().join(SUBDIRECTORY)),
@@ -282,16 +311,26 @@ pub fn plan_start(config: &Config) -> StartPlan {
     }
 }
 
+pub(crate) fn is_in_image() -> bool {
+    is_on(IMAGE_VARIABLE)
+}
+
+/// Returns true if a new node takes over by itself, as far as its variables tell.
+#[must_use]
+pub fn may_take_over() -> bool {
+    is_in_image() && !is_on(IGNORE_VARIABLE)
+}
+
 /// Returns true if a node in this container would take over InfluxDB's data into `target`.
 #[must_use]
 pub fn is_takeover_target(config: &Config, target: &Path) -> bool {
-    is_on(IMAGE_VARIABLE) && config.storage.common_root().as_deref() == Some(target)
+    is_in_image() && config.storage.common_root().as_deref() == Some(target)
 }
 
 /// Warnings about the volumes of a container, for a node that is about to start.
 #[must_use]
 pub fn warnings(config: &Config) -> Vec<String> {
-    if !is_on(IMAGE_VARIABLE) {
+    if !is_in_image() {
         return Vec::new();
     }
 
@@ -351,16 +390,16 @@ fn find_source(config: &Config, layout: &InfluxDbLayout) -> Option<InfluxDbFiles
 
 /// The places of the Bolt file of an InfluxDB 2.x: on its usual volume, or beside this node's directories.
 fn bolt_candidates(config: &Config, layout: &InfluxDbLayout) -> Vec<PathBuf> {
-    // Variables that are left over from 1.x do not move the volume of 2.x.
-    let in_image = is_on(IMAGE_VARIABLE).then(|| Path::new(IMAGE_VOLUME).join(BOLT_NAME));
     let beside = layout
         .variable(DirectoryKind::Meta)
         .into_iter()
         .chain([layout.node_dir(DirectoryKind::Meta)])
         .map(|meta_dir| meta_dir.with_file_name(BOLT_NAME));
 
-    let configured = config.influxdb2.bolt_path.clone().or(in_image);
-    configured
+    config
+        .influxdb2
+        .bolt_path
+        .clone()
         .into_iter()
         .chain(beside)
         .filter_map(|bolt| std::path::absolute(bolt).ok())

@@ -8,6 +8,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
@@ -95,6 +96,17 @@ impl Inventory {
         let has_other_metadata =
             now.metadata_sha256.is_some() && now.metadata_sha256 != self.metadata_sha256;
         grown.or(has_other_metadata.then_some(now.metadata))
+    }
+
+    /// When the last of these files was changed or replaced, in seconds and nanoseconds since 1970. A file that is put back
+    /// from a backup may have the name, the size and the time of modification of its corrupt twin.
+    #[must_use]
+    pub fn last_change(&self) -> Option<(i64, i64)> {
+        self.files
+            .keys()
+            .filter_map(|name| fs::metadata(name).ok())
+            .map(|file| (file.ctime(), file.ctime_nsec()))
+            .max()
     }
 
     /// Checks that this process can open the metadata and every file with points.

@@ -65,8 +65,11 @@ pub struct FinishCommand {
     /// No client has used the node, so the source is right whatever earlier attempts did, and however long they took
     #[arg(long, hide = true)]
     no_clients: bool,
-    /// InfluxDB has stopped for good, and the node will send to this origin, so tasks that send only to such stay active
-    #[arg(long = "allowed-origin", hide = true)]
+    /// InfluxDB has stopped for good, so a task that sends stays active if it names an origin of --allowed-origin
+    #[arg(long, hide = true)]
+    in_takeover: bool,
+    /// An origin to which the node will send
+    #[arg(long = "allowed-origin", hide = true, requires = "in_takeover")]
     allowed_origins: Vec<String>,
 }
 
@@ -347,7 +350,8 @@ impl FinishCommand {
             && let Some(v2) = run.source.v2()
         {
             if run.includes_tasks {
-                let result = start_tasks(api, v2, &self.allowed_origins, &mut run.state);
+                let allowed_origins = self.in_takeover.then_some(&self.allowed_origins[..]);
+                let result = start_tasks(api, v2, allowed_origins, &mut run.state);
                 failures.extend(result.err().map(|error| error.to_string()));
             }
         } else if !self.skip.contains(&SchemaPart::Cqs) {
@@ -431,7 +435,7 @@ fn are_all_dropped<'a>(names: impl Iterator<Item = &'a str>, status: &MigrationS
 fn start_tasks(
     api: &mut NodeApi,
     source: V2Source<'_>,
-    allowed_origins: &[String],
+    allowed_origins: Option<&[String]>,
     state: &mut StateWriter,
 ) -> Result<(), CommandError> {
     let (tasks, mut notes) = source.tasks(&api.status(None)?, now_ns(), allowed_origins);

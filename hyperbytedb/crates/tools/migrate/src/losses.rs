@@ -58,12 +58,6 @@ impl LossSummary {
         })
     }
 
-    /// The lines of the report, except that on points which InfluxDB no longer had either.
-    pub fn unexpected_lines(mut self) -> Vec<String> {
-        self.0.remove(EXPIRED);
-        self.report_lines().collect()
-    }
-
     /// A line of the report for each reason.
     pub fn report_lines(&self) -> impl Iterator<Item = String> {
         self.0.iter().map(|(reason, loss)| {

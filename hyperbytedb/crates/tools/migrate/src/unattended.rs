@@ -75,7 +75,7 @@ impl RunOutcome {
             report::check_outcome(&report, true).is_err() && !losses.has_read_error();
         let mut notes = report.notes;
         notes.extend(report.problems);
-        notes.extend(losses.unexpected_lines());
+        notes.extend(losses.report_lines());
         Ok(Self {
             notes,
             has_lasting_fault,

@@ -47,23 +47,8 @@ pub(super) fn read(process: &InfluxdProcess) -> Result<ServiceSettings, String> 
 
     let mut influxdb = InfluxDbSettings::new(&file, variables);
     add_default_certificate(&mut influxdb.converted.settings);
-    lift_unenforced_limits(&mut influxdb);
+    influxdb.lift_unenforced_limits();
     ServiceSettings::new(influxdb, files, path)
-}
-
-/// With `tsi1`, InfluxDB does not enforce even the defaults of these limits, so its data may be far above them.
-fn lift_unenforced_limits(influxdb: &mut InfluxDbSettings) {
-    if influxdb.keys.get("data.index-version") != Some(&"tsi1".into()) {
-        return;
-    }
-
-    for name in ["max_series_per_database", "max_tag_values_per_measurement"] {
-        set_key(
-            &mut influxdb.converted.settings,
-            &format!("cardinality.{name}"),
-            0,
-        );
-    }
 }
 
 /// InfluxDB has a default for the certificate, whose file then also has the key unless another one is named.

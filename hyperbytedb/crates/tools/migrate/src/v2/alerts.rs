@@ -47,6 +47,39 @@ pub(super) fn sender_note(task: &Task) -> String {
     )
 }
 
+/// Returns whether an active task that sends stays active in a takeover, and a note unless all its receivers are allowed.
+/// One that is not allowed may be only a link in a message, and must not silence the others.
+pub(super) fn judge_sender(
+    task: &Task,
+    receivers: &BTreeSet<String>,
+    allowed_origins: &[String],
+) -> (bool, Option<String>) {
+    let name = &task.name;
+    let (allowed, refused): (Vec<&str>, Vec<&str>) = receivers
+        .iter()
+        .map(String::as_str)
+        .partition(|origin| allowed_origins.iter().any(|allowed| allowed == origin));
+
+    let note = match (allowed.is_empty(), refused.is_empty()) {
+        (false, true) => None,
+        (false, false) => Some(format!(
+            "task {name:?} stays active, but may not send to {}, because a task must not reach the node itself; a link in a \
+             message needs no change",
+            refused.join(" or ")
+        )),
+        (true, false) => Some(format!(
+            "task {name:?} is inactive, because it sends to {}, and a task must not reach the node itself: change its script, \
+             and activate it",
+            refused.join(" and ")
+        )),
+        (true, true) => Some(format!(
+            "task {name:?} is inactive, because its script does not show where it sends: add the origin of its receiver to \
+             notifications.allowed_origins, and activate it"
+        )),
+    };
+    (!allowed.is_empty(), note)
+}
+
 /// The origins to which a task may send, by its script and by the secrets that this names.
 pub fn receivers(installation: &Installation, task: &Task) -> BTreeSet<String> {
     let script = &task.flux;

@@ -8,18 +8,18 @@ use storage::{PolicyName, ResourceId, TaskDefinition, TaskOwner, TaskSchedule, V
 use task_script::TaskFeatures;
 
 use super::V2Source;
-use super::alerts::{receivers, sender_note, uses_monitoring};
+use super::alerts::{judge_sender, receivers, sender_note, uses_monitoring};
 use super::places::natural_place;
 use super::rights::Accounts;
 
 impl V2Source<'_> {
     /// The tasks to create on a node with this status, and notes on those that are postponed or made inactive. A task
-    /// that sends stays active only if all its receivers are among `allowed_origins`.
+    /// that sends stays active only in a takeover, which has `allowed_origins`.
     pub fn tasks(
         self,
         status: &MigrationStatus,
         now_ns: i64,
-        allowed_origins: &[String],
+        allowed_origins: Option<&[String]>,
     ) -> (Vec<SourceTask>, Vec<String>) {
         let mut on_node = BTreeMap::new();
         for (name, database) in &status.databases {
@@ -74,7 +74,7 @@ impl V2Source<'_> {
                 )
             }));
 
-            let fault = self.script_fault(task, now_ns, allowed_origins);
+            let (is_script_usable, script_note) = self.judge_script(task, now_ns, allowed_origins);
             let lacks_secrets =
                 TaskFeatures::find(&task.flux).reads_secrets && !accounts.may_read_secrets(task);
             if lacks_secrets {
@@ -86,28 +86,31 @@ impl V2Source<'_> {
             }
             tasks.push(describe_task(
                 task,
-                moved.is_none() && fault.is_none() && !lacks_secrets,
+                moved.is_none() && is_script_usable && !lacks_secrets,
                 &accounts,
             ));
-            notes.extend(fault);
+            notes.extend(script_note);
         }
 
         (tasks, notes)
     }
 
-    /// Like [`script_note`], but a task may send to `allowed_origins`.
-    fn script_fault(self, task: &Task, now_ns: i64, allowed_origins: &[String]) -> Option<String> {
-        let receivers = receivers(self.installation, task);
-        let may_send = task.is_active
-            && !receivers.is_empty()
-            && receivers
-                .iter()
-                .all(|origin| allowed_origins.contains(origin));
+    /// Returns whether a task's script lets it stay active, and a note if that needs the owner's attention.
+    fn judge_script(
+        self,
+        task: &Task,
+        now_ns: i64,
+        allowed_origins: Option<&[String]>,
+    ) -> (bool, Option<String>) {
+        let is_active_sender = task.is_active
+            && TaskFeatures::find(&task.flux).sends
+            && refusal_note(task, now_ns).is_none();
 
-        if may_send && task_script::check(&task.flux, now_ns).is_ok() {
-            return None;
+        if let Some(allowed_origins) = allowed_origins.filter(|_| is_active_sender) {
+            return judge_sender(task, &receivers(self.installation, task), allowed_origins);
         }
-        script_note(task, now_ns)
+        let note = script_note(task, now_ns);
+        (note.is_none(), note)
     }
 }
 
