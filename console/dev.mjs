@@ -1,6 +1,6 @@
 // Serves the page as it is now in front of a running node, so that nobody waits for Rust: npm run dev [URL of the node]
 import { createServer } from 'node:http'
-import { files } from './build.mjs'
+import { page } from './build.mjs'
 import { forward } from './forward.mjs'
 
 const node = new URL(process.argv[2] ?? 'http://127.0.0.1:8086')
@@ -14,11 +14,7 @@ const HEADERS = {
 createServer(async (asked, answer) => {
   const { pathname } = new URL(asked.url, node)
   if (pathname === '/console/') {
-    answer.writeHead(200, HEADERS).end((await files()).page)
-    return
-  }
-  if (pathname === '/console/dashboards.js') {
-    answer.writeHead(200, { 'Content-Type': 'text/javascript; charset=utf-8' }).end((await files()).dashboards)
+    answer.writeHead(200, HEADERS).end(await page())
     return
   }
   forward(asked, answer, new URL(asked.url, node))

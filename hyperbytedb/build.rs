@@ -34,20 +34,15 @@ fn glibc_version() -> Option<(u32, u32)> {
 fn embed_console() {
     let bundle_dir = Path::new("../console/out");
     println!("cargo::rerun-if-changed={}", bundle_dir.display());
-    let read = |name| fs::read_to_string(bundle_dir.join(name));
-    let page = read("index.html").unwrap_or_else(|_| {
+    let page = fs::read_to_string(bundle_dir.join("index.html")).unwrap_or_else(|_| {
         println!("cargo::warning=this build has no web console: run `make setup`, and build again");
         PLACEHOLDER_PAGE.to_string()
     });
-    // The placeholder never asks for this script.
-    let dashboards = read("dashboards.js").unwrap_or_default();
 
     let out_dir = env::var_os("OUT_DIR")
         .map(PathBuf::from)
         .unwrap_or_default();
-    for (name, text) in [("console-page", page), ("console-dashboards", dashboards)] {
-        if let Err(error) = fs::write(out_dir.join(name), text) {
-            println!("cargo::error=cannot write {name}: {error}");
-        }
+    if let Err(error) = fs::write(out_dir.join("console-page"), page) {
+        println!("cargo::error=cannot write console-page: {error}");
     }
 }

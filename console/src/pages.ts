@@ -1,6 +1,6 @@
 import type { FunctionComponent } from 'preact'
 import type { Requirement } from './admin/requirements'
-import { Dashboards } from './dashboards/load'
+import { DashboardsPage } from './dashboards/list'
 import { Alerts } from './pages/alerts'
 import { Cardinality } from './pages/cardinality'
 import { Cluster } from './pages/cluster'
@@ -29,7 +29,7 @@ export const PAGES: { group: string; pages: [string, string, Component, Requirem
     group: 'Data',
     pages: [
       ['query', 'Query', Query, 'read'],
-      ['dashboards', 'Dashboards', Dashboards, 'dashboards'],
+      ['dashboards', 'Dashboards', DashboardsPage, 'dashboards'],
       ['alerts', 'Alerts', Alerts, 'tasks'],
       ['schema', 'Schema', Schema, 'read'],
       ['cardinality', 'Cardinality', Cardinality, 'admin'],

@@ -10,6 +10,7 @@ import { Modal } from '../parts/modal'
 import { Problem } from '../parts/problem'
 import { readPreference, writePreference } from '../preferences'
 import { go } from '../route'
+import { useAccess } from '../server/access'
 import { type DashboardCell, KINDS, type Kind } from './document'
 import { appended } from './layout'
 import { newCell, suggestedKind, suggestedName } from './new-cell'
@@ -26,7 +27,7 @@ async function addCell(cell: DashboardCell, id: string, newName: string): Promis
   return (await replaceDashboard({ ...dashboard, charts: appended(dashboard.charts, cell) })).id
 }
 
-export function AddDialog({ execution, onClose }: { execution: Execution; onClose(): void }): JSX.Element {
+function AddDialog({ execution, onClose }: { execution: Execution; onClose(): void }): JSX.Element {
   const listed = useLoaded('dashboards', listDashboards)
   const [name, setName] = useState(() => suggestedName(execution))
   const [kind, setKind] = useState(() => suggestedKind(execution))
@@ -82,5 +83,19 @@ export function AddDialog({ execution, onClose }: { execution: Execution; onClos
         </footer>
       </form>
     </Modal>
+  )
+}
+
+export function AddToDashboardButton({ execution }: { execution: Execution }): JSX.Element | null {
+  const [isOpen, setOpen] = useState(false)
+  if (!useAccess().dashboards.write) return null
+
+  return (
+    <>
+      <button type="button" onClick={(): void => setOpen(true)}>
+        Add to dashboard…
+      </button>
+      {isOpen && <AddDialog execution={execution} onClose={(): void => setOpen(false)} />}
+    </>
   )
 }

@@ -35,9 +35,9 @@ pub static PAGE: ConsoleFile = ConsoleFile {
     compressed: OnceLock::new(),
 };
 
-/// The script that the page fetches when it first shows dashboards.
+/// An empty script. The page does not use it, but its route is documented, and so must go on answering.
 pub static DASHBOARDS: ConsoleFile = ConsoleFile {
-    text: include_str!(concat!(env!("OUT_DIR"), "/console-dashboards")),
+    text: "",
     content_type: "text/javascript; charset=utf-8",
     compressed: OnceLock::new(),
 };

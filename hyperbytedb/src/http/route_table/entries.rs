@@ -610,7 +610,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         access: RouteAccess::Public,
-        description: "Serves the script that the console loads when it first shows dashboards.",
+        description: "Serves an empty script. The console does not need it.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/console/dashboards.js""#,
         ..Route::new(
             "/console/dashboards.js",

@@ -1,3 +1,0 @@
-/** What the dashboards' script offers to the page. */
-export { AddDialog } from './add-dialog'
-export { DashboardsPage } from './list'
