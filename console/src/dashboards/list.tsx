@@ -20,17 +20,29 @@ const OUTCOMES = {
   beside: 'was added beside a different dashboard of the same name.',
 }
 
-function ImportOutcome({ report: { dashboards, leftOut } }: { report: ImportReport }): JSX.Element {
+const quoted = (names: string[]): string => names.map((name) => `“${name}”`).join(', ')
+
+function ImportOutcome({ report: { dashboards, variables, leftOut } }: { report: ImportReport }): JSX.Element {
   const hasAlerts = leftOut.some(({ kind }) => /^(Check|Notification)/i.test(kind))
   const canBeApplied = leftOut.some(({ kind }) => /^(Bucket|Task)$/i.test(kind))
 
   return (
     <div class="verdict" role="status">
-      {dashboards.map(({ id, name, outcome }) => (
+      {dashboards.map(({ id, name, outcome, undefinedVariables }) => (
         <p key={id}>
           “{name}” {OUTCOMES[outcome]}
+          {undefinedVariables.length > 0 && (
+            <span class="doubtful">
+              {' '}
+              It uses variables that are not defined: {quoted(undefinedVariables)}. Import the file that defines them,
+              then import this one again, and delete the older dashboard.
+            </span>
+          )}
         </p>
       ))}
+      {variables.length > 0 && (
+        <p>Variables that are stored for later dashboards: {quoted(variables.map(({ name }) => name))}.</p>
+      )}
       {leftOut.length > 0 && <p>Left out: {leftOut.map(({ kind, name }) => `${kind} “${name}”`).join(', ')}.</p>}
       {hasAlerts && (
         <p class="doubtful">

@@ -18,7 +18,9 @@ export interface ListedDashboard {
 }
 
 export interface ImportReport {
-  dashboards: { id: string; name: string; outcome: 'created' | 'unchanged' | 'beside' }[]
+  dashboards: { id: string; name: string; outcome: 'created' | 'unchanged' | 'beside'; undefinedVariables: string[] }[]
+  /** Those that no dashboard of the file uses. */
+  variables: { name: string }[]
   leftOut: { kind: string; name: string }[]
 }
 
@@ -56,8 +58,17 @@ export async function createDashboard({
 }
 
 /** Fails with status 409 if the node has another revision. */
-export const replaceDashboard = async (dashboard: Dashboard): Promise<Dashboard> =>
-  wholeDashboard(await json(pathOf(dashboard.id), { method: 'PUT', body: jsonBody(dashboard) }))
+export async function replaceDashboard({
+  id,
+  revision,
+  name,
+  description,
+  charts,
+  variables,
+}: Dashboard): Promise<Dashboard> {
+  const body = jsonBody({ revision, name, description, charts, variables })
+  return wholeDashboard(await json(pathOf(id), { method: 'PUT', body }))
+}
 
 export const deleteDashboard = (id: string): Promise<Response> => request(pathOf(id), { method: 'DELETE' })
 

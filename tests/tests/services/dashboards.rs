@@ -284,6 +284,57 @@ fn list_has_pages_and_a_filter_for_several_ids() {
 }
 
 #[test]
+fn list_is_sorted_as_asked_across_its_pages() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
+    let [first, ..] = ["b", "C", "a"].map(|name| api.create(name));
+    api.rename(&first, "B");
+
+    for (order, expected) in [
+        ("Name", "aBC"),
+        ("CreatedAt", "BCa"),
+        ("UpdatedAt&descending=true", "BaC"),
+    ] {
+        let page = api.get(&format!("{DASHBOARDS}?limit=2&sortBy={order}"));
+        let rest = api.get(text(&page["links"]["next"]));
+        let names: String = [&page, &rest]
+            .into_iter()
+            .flat_map(|page| page["dashboards"].as_array().unwrap())
+            .map(|dashboard| text(&dashboard["name"]))
+            .collect();
+        assert_eq!(names, expected, "{order}");
+    }
+}
+
+#[test]
+fn request_that_would_have_no_effect_is_refused_and_its_advice_works() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
+    let mut dashboard = api.create("first");
+    let path = path(&dashboard);
+
+    for target in [
+        format!("{path}?include=properties"),
+        format!("{DASHBOARDS}?sortBy=size"),
+        format!("{DASHBOARDS}?owner=0000000000000001"),
+    ] {
+        api.expect(400, "GET", &target, &Value::Null);
+    }
+
+    dashboard["cells"][0]["w"] = json!(3);
+    api.expect(400, "PUT", &path, &dashboard);
+    api.expect(400, "PUT", &path, &json!({"cells": dashboard["cells"]}));
+
+    dashboard["charts"][0]["width"] = json!(3);
+    assert_eq!(
+        api.expect(200, "PUT", &path, &dashboard)["cells"],
+        dashboard["cells"]
+    );
+}
+
+#[test]
 fn import_stores_only_dashboards_adds_a_changed_one_beside_and_reads_the_nodes_own_template() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();

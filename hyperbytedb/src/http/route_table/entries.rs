@@ -304,7 +304,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "`GET` lists the [dashboards](dashboards.md) without their `charts` and `variables`. `id` selects \
-        some, and `limit` with `offset` or `after` selects a page. A point that is no dashboard is listed with the \
+        some, `sortBy` orders them by `ID`, `Name`, `CreatedAt` or `UpdatedAt`, and `limit` with `offset` or `after` \
+        selects a page. A point that is no dashboard is listed with the \
         reason in `damaged`. `POST` creates a dashboard from `name`, `description`, `charts` and `variables`. The last \
         two have the format of InfluxDB's templates.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/dashboards""#,
@@ -317,8 +318,11 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         |---|---|---|\n\
         | `ID/template` | `GET` | returns the dashboard and its variables as a template in JSON |\n\
         | `import` | `POST` | stores the dashboards of the template in the body, which may have 8 MiB. It returns \
-        `dashboards`, each with an `id`, a `name` and the `outcome` `created`, `unchanged` or `beside`. `leftOut` has \
+        `dashboards`, each with an `id`, a `name` and the `outcome` `created`, `unchanged` or `beside`, and with the \
+        names in `undefinedVariables`. `variables` has the `name` and the `outcome` of each variable that no dashboard of \
+        the template uses. `leftOut` has \
         the `kind` and `name` of the template's buckets, tasks, Telegraf configurations and alerts |\n\
+        | `variables` | `GET` | returns `{\"variables\": […]}`, the variables that are stored for later dashboards |\n\
         | `ID/migrated` | `PUT` | stores a dashboard for `migrate`, unless it was edited or deleted on the node |",
         ..Route::management("/api/v2/dashboards/{id}", "GET, POST, PUT, DELETE, OPTIONS")
     },

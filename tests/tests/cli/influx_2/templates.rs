@@ -2,6 +2,7 @@
 
 use std::fs;
 
+use process_tests::http_faults::HttpFaultProxy;
 use process_tests::{Node, Sandbox, advice, tools};
 use serde_json::{Value, json};
 
@@ -197,7 +198,7 @@ fn fault_in_any_file_or_flag_is_named_before_the_first_change() {
         ("-f task.json", "option params"),
         ("-f missing.yml", "missing.yml"),
         ("-f nested", "--recurse"),
-        ("-f https://example.org/a.yml", "download the file"),
+        ("-u a.yml", "https://HOST/PATH"),
         ("--env-ref mistyped=a", "\"mistyped\""),
         ("--filter Task", "kind=KIND"),
     ] {
@@ -283,6 +284,120 @@ fn export_in_yaml_and_json_gives_back_dashboards_whose_variables_share_a_name() 
     };
     assert_eq!([&other["name"], &own["name"]], ["Other, too", "Own"]);
     assert_eq!(own["cells"].as_array().unwrap().len(), 1);
+}
+
+#[test]
+fn template_is_fetched_from_its_url_without_credentials_and_a_failed_download_changes_nothing() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    let serve = |head: &str, _: &[u8]| {
+        Some(match head.split(' ').nth(1) {
+            _ if head.to_lowercase().contains("authorization") => ("403 Forbidden", ""),
+            Some("/moved") => ("302 Found\r\nLocation: mill.yml?v=2", ""),
+            Some("/mill.yml?v=2") => ("200 OK", MILL),
+            Some("/circle") => ("302 Found\r\nLocation: circle", ""),
+            Some("/page") => ("200 OK", "<html>"),
+            _ => ("404 Not Found", ""),
+        })
+    };
+    let server = HttpFaultProxy::with_interceptor(
+        node.url().trim_start_matches("http://"),
+        0,
+        Box::new(serve),
+    );
+    let apply = format!("influx apply --force yes -u {}/moved", server.url());
+
+    for (path, message) in [
+        ("gone", "404"),
+        ("circle", "redirects"),
+        ("page", "raw file"),
+    ] {
+        let failing = format!("{apply} -f {}/{path}", server.url());
+        assert_failure(&mut script(&sandbox, &node, &failing), 1, message);
+    }
+    assert_eq!(run(&sandbox, &node, NAMES), "");
+
+    run(&sandbox, &node, &apply);
+    assert_eq!(run(&sandbox, &node, NAMES), "Mill");
+}
+
+#[test]
+fn dashboard_gets_the_latest_variables_of_earlier_commands_and_an_undefined_one_is_named() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    let variables = |site: &str| {
+        json!([
+            resource(
+                "Variable",
+                "site",
+                json!({"type": "constant", "values": [site]})
+            ),
+            resource(
+                "Variable",
+                "pump",
+                json!({"type": "query", "query": "v.site"})
+            ),
+        ])
+    };
+    write_file(&sandbox, "north.json", &variables("north"));
+    write_file(&sandbox, "south.json", &variables("south"));
+    let query = json!({"query": "// v.old\nf(a: v.pump, b: v.windowPeriod)"});
+    write_file(&sandbox, "plant.json", &dashboard("Plant", query));
+
+    let output = run_loudly(&sandbox, &node, "influx apply -f plant.json");
+    assert!(
+        output.contains("variable \"pump\", which is not defined"),
+        "{output}"
+    );
+    assert_eq!(output.matches("warning").count(), 1, "{output}");
+
+    let apply = "for file in north south plant; do influx apply -f $file.json; done";
+    let output = run_loudly(&sandbox, &node, apply);
+    assert!(!output.contains("warning"), "{output}");
+    assert_eq!(output.matches("has replaced").count(), 1, "{output}");
+
+    let export = run(&sandbox, &node, "influx export --dashboard-names Plant");
+    assert!(
+        export.contains("south") && !export.contains("north"),
+        "{export}"
+    );
+}
+
+#[test]
+fn export_of_all_adds_nothing_to_its_own_node_and_everything_to_another() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    write_file(&sandbox, "mill.yml", &MILL);
+    let site = resource(
+        "Variable",
+        "site",
+        json!({"type": "constant", "values": ["north"]}),
+    );
+    write_file(&sandbox, "site.json", &site);
+    let late_option = "days = 2\noption task = {name: \"late\", cron: \"0 0 1 1 *\"}\nbuckets() |> limit(n: days)";
+    write_file(&sandbox, "late.flux", &late_option);
+    let fill = "
+        influx apply -f mill.yml -f site.json --env-ref store=bran
+        influx task create -f late.flux
+        influx export all -f all.yml";
+    run(&sandbox, &node, fill);
+
+    let output = run(&sandbox, &node, "influx apply -f all.yml");
+    assert_eq!(output.matches("exists already").count(), 6, "{output}");
+    let tasks = run(&sandbox, &node, "influx export all --filter kind=Task");
+    assert!(
+        !tasks.contains("option task") && !tasks.contains("Bucket"),
+        "{tasks}"
+    );
+    let mut by_label = script(&sandbox, &node, "influx export all --filter labelName=blue");
+    assert_failure(&mut by_label, 1, "no labels");
+
+    let other = secured();
+    let target = start(&other);
+    fs::copy(sandbox.path().join("all.yml"), other.path().join("all.yml")).unwrap();
+    run(&other, &target, "influx apply -f all.yml");
+    let lines = "influx export all | grep -v '^ *name: task-' | grep . | sort";
+    assert_eq!(run(&other, &target, lines), run(&sandbox, &node, lines));
 }
 
 #[test]

@@ -239,3 +239,33 @@ fn user_gets_dashboards_through_a_role_or_a_privilege_on_their_database() {
         assert_eq!(rights_of_user(), [false; 3]);
     }
 }
+
+#[test]
+fn stored_variables_need_the_rights_on_all_dashboards() {
+    let sandbox = secured();
+    let (node, _) = start(&sandbox);
+    let operator = Api(node.client(), OPERATOR);
+    let variable = json!({"name": "site", "type": "constant", "values": ["north"]});
+    let template = resource("Variable", variable.clone());
+    operator.expect(200, "POST", IMPORT, &template);
+    let one_dashboard = json!({"type": "dashboards", "id": operator.create("first")["id"]});
+
+    for (actions, scope, expected) in [
+        (
+            &["read"][..],
+            json!({"type": "dashboards"}),
+            json!([variable]),
+        ),
+        (&["read", "write"], one_dashboard, json!([])),
+        (&["read", "write"], json!({"type": "buckets"}), json!([])),
+    ] {
+        let header = token(operator, actions, scope);
+        let api = Api(node.client(), &header);
+
+        assert_eq!(
+            api.get("/api/v2/dashboards/variables")["variables"],
+            expected
+        );
+        api.expect(401, "POST", IMPORT, &template);
+    }
+}

@@ -111,13 +111,9 @@ impl Dashboard {
 
     /// The names of the cells that have a query which is not Flux. InfluxDB cannot run those.
     pub fn cells_without_flux(&self) -> impl Iterator<Item = &str> {
-        let is_flux = |query: &Value| {
-            let language = text(&query["language"]);
-            language.is_empty() || language.eq_ignore_ascii_case("flux")
-        };
         self.charts
             .iter()
-            .filter(move |chart| !list(&chart["queries"]).iter().all(is_flux))
+            .filter(|chart| !list(&chart["queries"]).iter().all(is_flux))
             .map(|chart| text(&chart["name"]))
     }
 
@@ -139,6 +135,12 @@ impl Dashboard {
         }
         Ok(())
     }
+}
+
+/// Returns true if the query of a cell or a variable is in Flux.
+pub(crate) fn is_flux(query: &Value) -> bool {
+    let language = text(&query["language"]);
+    language.is_empty() || language.eq_ignore_ascii_case("flux")
 }
 
 /// Turns whole floats into integers. Go writes `2.592e+06`, and a browser sends `1.0` back as `1`.

@@ -1,44 +1,184 @@
-//! Writes dashboards as a template.
+//! Writes dashboards and other resources as a template.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use twox_hash::XxHash3_64;
 
-use crate::Dashboard;
+use crate::completion::complete_variable;
+use crate::variables::{mentioned_names, rename_variables};
+use crate::{Dashboard, text};
 
 const API_VERSION: &str = "influxdata.com/v2alpha1";
+/// The member of an association that has the name which a renamed variable has in its dashboard.
+pub(crate) const OWN_NAME: &str = "as";
+/// InfluxDB refuses a dashboard or a bucket with a shorter name.
+const MIN_NAME_BYTES: usize = 2;
 
-/// The resources of a template that gives back the same dashboards.
+/// The resources of a template that gives a node exactly this dashboard.
 ///
-/// Each dashboard names its variables in `associations`, where InfluxDB ignores all but labels. Two dashboards can thus keep
+/// The dashboard names its variables in `associations`, where InfluxDB ignores all but labels. Two dashboards can thus keep
 /// different variables of one name, and a variable survives although no cell uses it.
 #[must_use]
-pub fn to_template(dashboards: &[Dashboard]) -> Vec<Value> {
-    let mut written = BTreeSet::new();
-    let variables = dashboards
+pub fn to_template(dashboard: &Dashboard) -> Vec<Value> {
+    let spec = dashboard_spec(dashboard, &BTreeMap::new());
+    dashboard
+        .variables
         .iter()
-        .flat_map(|dashboard| &dashboard.variables)
-        .filter(|variable| written.insert(key("Variable", variable)))
-        .map(|variable| resource("Variable", variable));
-    let dashboards = dashboards
-        .iter()
-        .map(|dashboard| resource("Dashboard", &dashboard_spec(dashboard)));
-
-    variables.chain(dashboards).collect()
+        .map(|variable| resource("Variable", variable))
+        .chain([resource("Dashboard", &spec)])
+        .collect()
 }
 
-fn dashboard_spec(dashboard: &Dashboard) -> Value {
+/// A template that both a node and InfluxDB can apply.
+#[derive(Debug, Default)]
+pub struct Export {
+    pub resources: Vec<Value>,
+    /// Sentences on what InfluxDB will refuse, or show differently.
+    pub warnings: Vec<String>,
+    /// The definitions of the variables, by their names in the template.
+    variables: BTreeMap<String, Value>,
+    /// How many resources have the same content, by its key.
+    key_counts: BTreeMap<String, usize>,
+}
+
+impl Export {
+    /// Exports dashboards with their variables, and `variables` that belong to no dashboard.
+    #[must_use]
+    pub fn new(dashboards: &[Dashboard], variables: &[Value]) -> Self {
+        let mut export = Self::default();
+        for variable in variables {
+            let mut variable = variable.clone();
+            complete_variable(&mut variable);
+            export.add_variable(&variable);
+        }
+
+        let mentioned: BTreeSet<&str> = dashboards.iter().flat_map(mentioned_names).collect();
+        let mut specs = Vec::new();
+        for dashboard in dashboards {
+            let mut dashboard = dashboard.completed();
+            let own_names = export.rename_clashing_variables(&mut dashboard, &mentioned);
+            for variable in &dashboard.variables {
+                export.add_variable(variable);
+            }
+            export.warn_of_other_languages(&dashboard);
+            specs.push(dashboard_spec(&dashboard, &own_names));
+        }
+
+        for spec in &specs {
+            export.add("Dashboard", spec);
+        }
+        export
+    }
+
+    /// Adds a resource of any kind.
+    pub fn add(&mut self, kind: &str, spec: &Value) {
+        let name = text(&spec["name"]);
+        if ["Dashboard", "Bucket"].contains(&kind) && name.len() < MIN_NAME_BYTES {
+            self.warnings.push(format!(
+                "InfluxDB refuses this template until you give the {} {name:?} a name of at least {MIN_NAME_BYTES} characters",
+                kind.to_ascii_lowercase()
+            ));
+        }
+
+        // InfluxDB refuses a key that occurs twice, as that of two equal dashboards would.
+        let key = key(kind, spec);
+        let count = self.key_counts.entry(key.clone()).or_default();
+        *count += 1;
+        let mut resource = resource(kind, spec);
+        if *count > 1 {
+            resource["metadata"]["name"] = json!(format!("{key}-{count}"));
+        }
+        self.resources.push(resource);
+    }
+
+    fn add_variable(&mut self, variable: &Value) {
+        let name = text(&variable["name"]);
+        if self.variables.contains_key(name) {
+            return;
+        }
+
+        let has_values = match &variable["values"] {
+            Value::Array(items) => !items.is_empty(),
+            Value::Object(members) => !members.is_empty(),
+            _ => !text(&variable["query"]).is_empty(),
+        };
+        if !has_values {
+            self.warnings.push(format!(
+                "InfluxDB refuses this template until you give the variable {name:?} a value"
+            ));
+        }
+
+        self.variables.insert(name.to_string(), variable.clone());
+        self.add("Variable", variable);
+    }
+
+    /// InfluxDB has one variable of each name for all dashboards. Returns the old names, by the new ones.
+    fn rename_clashing_variables(
+        &mut self,
+        dashboard: &mut Dashboard,
+        mentioned: &BTreeSet<&str>,
+    ) -> BTreeMap<String, String> {
+        let mut own_names = BTreeMap::new();
+        // A new name changes the variables that use it, which may then clash too.
+        while let Some(name) = self.first_clash(dashboard) {
+            let is_free = |new: &String| {
+                !mentioned.contains(new.as_str())
+                    && !self.variables.contains_key(new)
+                    && !own_names.contains_key(new)
+            };
+            let new_name = (2..u64::MAX)
+                .map(|number| format!("{name}_{number}"))
+                .find(is_free)
+                .expect("there are more numbers than names");
+
+            self.warnings.push(format!(
+                "in InfluxDB, the variable {name:?} of the dashboard {:?} will be named {new_name:?}, because a different one has its name",
+                dashboard.name
+            ));
+            rename_variables(
+                dashboard,
+                &BTreeMap::from([(name.clone(), new_name.clone())]),
+            );
+            own_names.insert(new_name, name);
+        }
+        own_names
+    }
+
+    fn first_clash(&self, dashboard: &Dashboard) -> Option<String> {
+        dashboard.variables.iter().find_map(|variable| {
+            let (name, other) = self.variables.get_key_value(text(&variable["name"]))?;
+            // The order of a map's members is that of its choices, so it counts.
+            let texts = [other, variable].map(Value::to_string);
+            (texts[0] != texts[1]).then(|| name.clone())
+        })
+    }
+
+    fn warn_of_other_languages(&mut self, dashboard: &Dashboard) {
+        for cell in dashboard.cells_without_flux() {
+            self.warnings.push(format!(
+                "InfluxDB cannot run the cell {cell:?} of the dashboard {:?}, because its query is not Flux",
+                dashboard.name
+            ));
+        }
+    }
+}
+
+fn dashboard_spec(dashboard: &Dashboard, own_names: &BTreeMap<String, String>) -> Value {
+    let association = |variable: &Value| {
+        let mut association = json!({"kind": "Variable", "name": key("Variable", variable)});
+        if let Some(own_name) = own_names.get(text(&variable["name"])) {
+            association[OWN_NAME] = json!(own_name);
+        }
+        association
+    };
+
     let mut spec = json!({"name": dashboard.name});
     if !dashboard.description.is_empty() {
         spec["description"] = json!(dashboard.description);
     }
     if !dashboard.variables.is_empty() {
-        spec["associations"] = dashboard
-            .variables
-            .iter()
-            .map(|variable| json!({"kind": "Variable", "name": key("Variable", variable)}))
-            .collect();
+        spec["associations"] = dashboard.variables.iter().map(association).collect();
     }
 
     spec["charts"] = json!(dashboard.charts);

@@ -4,9 +4,11 @@
 //! file, `template` reads its resources, and `export` and `yaml_writer` write one. InfluxDB itself stores a cell as a **view**, whose
 //! options have other names; `views` converts those, for a migration and for the files of its web interface (`web_export`).
 
+mod completion;
 mod dashboard;
 mod documents;
 mod export;
+mod spare_variables;
 mod template;
 mod variables;
 pub mod views;
@@ -18,23 +20,26 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 pub use self::dashboard::{Dashboard, InvalidDashboard, MAX_DASHBOARD_BYTES};
-pub use self::export::to_template;
+pub use self::export::{Export, to_template};
+pub use self::spare_variables::SpareVariables;
 pub use self::template::{Kind, Resource, Template, TemplateError, gather_dashboards};
-pub use self::variables::{Definitions, add_used_variables, by_name};
+pub use self::variables::{Definitions, add_used_variables, by_name, undefined_variables};
 pub use self::yaml_writer::to_yaml;
 
 /// A JSON object.
 pub type Members = Map<String, Value>;
 
-/// What a node has done with a dashboard of a template.
+/// What a node has done with a dashboard or a variable of a template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ImportOutcome {
     Created,
-    /// The node has an equal dashboard.
+    /// The node has an equal one.
     Unchanged,
     /// It was created, and the node has a different one of the same name.
     Beside,
+    /// A variable has taken the place of a different stored one of the same name.
+    Replaced,
 }
 
 /// What a node has done with a dashboard that a migration has sent.

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use crate::documents::{self, MAX_VALUES};
-use crate::variables::{Definitions, add_used_variables, by_name};
+use crate::export::OWN_NAME;
+use crate::variables::{Definitions, add_used_variables, by_name, rename_variables};
 use crate::yaml::MAX_DEPTH;
 use crate::{Dashboard, InvalidDashboard, Members, coerce_to_text, list, text, web_export};
 
@@ -142,6 +143,20 @@ impl Template {
         Ok(template)
     }
 
+    /// A template that has only these definitions of variables.
+    #[must_use]
+    pub fn of_variables(definitions: Vec<Value>) -> Self {
+        let resource = |spec: Value| Resource {
+            kind_name: "Variable".to_string(),
+            key: String::new(),
+            spec,
+        };
+        Self {
+            resources: definitions.into_iter().map(resource).collect(),
+            ..Self::default()
+        }
+    }
+
     pub fn resources_with_kind(&self, kind: Kind) -> impl Iterator<Item = &Resource> {
         self.resources
             .iter()
@@ -239,14 +254,11 @@ pub fn gather_dashboards(
     let mut copied_bytes = 0;
     for resource in template.resources_with_kind(Kind::Dashboard) {
         let mut dashboard = read_dashboard(resource)?;
-        dashboard.variables = associated_variables(resource, &by_key);
+        add_associated_variables(&mut dashboard, resource, &by_key);
         add_used_variables(&mut dashboard, |name| definitions.get(name).copied());
         for variable in &mut dashboard.variables {
             copied_bytes += variable.to_string().len();
-            // They name labels, which a node does not have.
-            if let Value::Object(members) = variable {
-                members.shift_remove("associations");
-            }
+            remove_associations(variable);
         }
         if copied_bytes > MAX_COPIED_VARIABLES_BYTES {
             return Err(TemplateError::LargeVariables);
@@ -280,13 +292,43 @@ fn read_dashboard(resource: &Resource) -> Result<Dashboard, TemplateError> {
     })
 }
 
-fn associated_variables(dashboard: &Resource, by_key: &Definitions<'_>) -> Vec<Value> {
-    let mut seen = BTreeSet::new();
+/// The associations of a variable name labels, which a node does not have.
+pub(crate) fn remove_associations(variable: &mut Value) {
+    if let Value::Object(members) = variable {
+        members.shift_remove("associations");
+    }
+}
+
+pub(crate) fn variable_associations(dashboard: &Resource) -> impl Iterator<Item = &Value> {
     list(&dashboard.spec["associations"])
         .iter()
         .filter(|association| fold_kind(text(&association["kind"])) == "variable")
-        .map(|association| text(&association["name"]))
-        .filter(|key| seen.insert(*key))
-        .filter_map(|key| by_key.get(key).copied().cloned())
-        .collect()
+}
+
+/// A variable that an export has renamed gets its own name back.
+fn add_associated_variables(
+    dashboard: &mut Dashboard,
+    resource: &Resource,
+    by_key: &Definitions<'_>,
+) {
+    let mut seen = BTreeSet::new();
+    let mut own_names = BTreeMap::new();
+    for association in variable_associations(resource) {
+        let key = text(&association["name"]);
+        if let Some(&variable) = by_key.get(key)
+            && seen.insert(key)
+        {
+            dashboard.variables.push(variable.clone());
+
+            // An export only appends to a name. A longer one could make the queries fill the memory.
+            let name = text(&variable["name"]);
+            if let Some(own_name) = association[OWN_NAME].as_str()
+                && name.starts_with(own_name)
+            {
+                own_names.insert(name.to_string(), own_name.to_string());
+            }
+        }
+    }
+
+    rename_variables(dashboard, &own_names);
 }

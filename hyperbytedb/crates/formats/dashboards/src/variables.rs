@@ -1,10 +1,15 @@
-//! Finds the variables that a dashboard uses.
+//! Finds and renames the variables that a dashboard uses.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use serde_json::Value;
 
+use crate::dashboard::is_flux;
 use crate::{Dashboard, text};
+
+/// These members of `v` stand for the time range, and need no definition.
+const RANGE_NAMES: [&str; 3] = ["timeRangeStart", "timeRangeStop", "windowPeriod"];
 
 /// The definitions of variables, by their names.
 pub type Definitions<'a> = BTreeMap<&'a str, &'a Value>;
@@ -45,9 +50,96 @@ pub fn add_used_variables<'a>(dashboard: &mut Dashboard, find: impl Fn(&str) -> 
     dashboard.variables.extend(added);
 }
 
+/// The names that the Flux of a dashboard uses, but that the dashboard does not define.
+#[must_use]
+pub fn undefined_variables(dashboard: &Dashboard) -> BTreeSet<&str> {
+    let defined = by_name(&dashboard.variables);
+    dashboard
+        .queries()
+        .chain(&dashboard.variables)
+        .filter(|query| is_flux(query))
+        .map(|query| text(&query["query"]))
+        .filter(|script| !assigns_v(script))
+        .flat_map(str::lines)
+        .filter(|line| !line.trim_start().starts_with("//"))
+        .flat_map(used_names)
+        .filter(|name| {
+            !name.is_empty() && !RANGE_NAMES.contains(name) && !defined.contains_key(name)
+        })
+        .collect()
+}
+
+/// Every name that a dashboard defines or seems to use.
+pub(crate) fn mentioned_names(dashboard: &Dashboard) -> impl Iterator<Item = &str> {
+    let defined = dashboard
+        .variables
+        .iter()
+        .map(|variable| text(&variable["name"]));
+    dashboard
+        .queries()
+        .chain(&dashboard.variables)
+        .flat_map(|query| used_names(text(&query["query"])))
+        .chain(defined)
+}
+
+/// Gives variables new names, in their definitions and in the Flux that uses them. The keys are the old names.
+pub(crate) fn rename_variables(dashboard: &mut Dashboard, new_names: &BTreeMap<String, String>) {
+    for variable in &mut dashboard.variables {
+        if let Some(name) = new_names.get(text(&variable["name"])) {
+            variable["name"] = Value::String(name.clone());
+        }
+    }
+
+    let queries = dashboard
+        .charts
+        .iter_mut()
+        .filter_map(|chart| chart.get_mut("queries")?.as_array_mut())
+        .flatten()
+        .chain(&mut dashboard.variables)
+        .filter(|query| is_flux(query));
+    for query in queries {
+        if let Some(Value::String(script)) = query.get_mut("query")
+            && !assigns_v(script)
+        {
+            *script = with_new_names(script, new_names);
+        }
+    }
+}
+
+fn with_new_names(script: &str, new_names: &BTreeMap<String, String>) -> String {
+    let mut renamed = String::new();
+    let mut end = 0;
+    for place in name_places(script) {
+        if let Some(name) = new_names.get(&script[place.clone()])
+            && place.start >= end
+        {
+            renamed.push_str(&script[end..place.start]);
+            renamed.push_str(name);
+            end = place.end;
+        }
+    }
+    renamed + &script[end..]
+}
+
+/// Returns true if a script has a record `v` of its own, and so uses none of the dashboard's variables.
+fn assigns_v(script: &str) -> bool {
+    script.lines().any(|line| {
+        let target = line
+            .split_once('=')
+            .filter(|(_, value)| !value.starts_with(['=', '~']));
+        target.is_some_and(|(target, _)| {
+            target.split_whitespace().eq(["v"]) || target.split_whitespace().eq(["option", "v"])
+        })
+    })
+}
+
 /// The names in `v.name` and `v["name"]`. It also finds those in comments and texts, which only costs an unused variable,
 /// and needs no script that this node can parse.
 fn used_names(script: &str) -> impl Iterator<Item = &str> {
+    name_places(script).map(|place| &script[place])
+}
+
+fn name_places(script: &str) -> impl Iterator<Item = Range<usize>> {
     let is_in_name = |c: char| c.is_alphanumeric() || c == '_';
     script.match_indices('v').filter_map(move |(start, _)| {
         if script[..start].ends_with(|c| is_in_name(c) || c == '.') {
@@ -55,13 +147,19 @@ fn used_names(script: &str) -> impl Iterator<Item = &str> {
         }
 
         let rest = script[start + 1..].trim_start();
-        match rest.strip_prefix('.') {
-            Some(member) => member.trim_start().split(|c| !is_in_name(c)).next(),
-            None => {
-                let quoted = rest.strip_prefix('[')?.trim_start().strip_prefix('"')?;
-                quoted.split('"').next()
+        let (tail, length) = match rest.strip_prefix('.') {
+            Some(member) => {
+                let tail = member.trim_start();
+                (tail, tail.find(|c| !is_in_name(c)))
             }
-        }
+            None => {
+                let tail = rest.strip_prefix('[')?.trim_start().strip_prefix('"')?;
+                (tail, tail.find('"'))
+            }
+        };
+
+        let name_start = script.len() - tail.len();
+        Some(name_start..name_start + length.unwrap_or(tail.len()))
     })
 }
 

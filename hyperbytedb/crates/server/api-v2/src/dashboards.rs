@@ -2,15 +2,17 @@
 
 mod import;
 mod json;
+mod order;
 mod store;
 
 use auth::{Identity, generate_id};
-use dashboards::{Dashboard, to_template};
+use dashboards::{Dashboard, Export};
 use serde_json::{Value, json};
 use storage::{Action, ResourceId, ResourceType};
 
 pub(crate) use self::import::{import, store_migrated};
 use self::json::DashboardBody;
+use self::order::Order;
 pub use self::store::DashboardStore;
 use self::store::{Content, Entry, Record};
 use crate::organization::check_organization_parameters;
@@ -81,8 +83,25 @@ fn find_record(node: &Management, id: ResourceId) -> Result<Record> {
     }
 }
 
+/// Refuses the parameters of InfluxDB that could have no effect.
+fn refuse_unserved_parameters(request: &ApiRequest) -> Result<()> {
+    if request.parameter("include").is_some() {
+        return Err(ApiError::invalid(
+            "a cell has no view to include; leave out include, and read the options of the cells from the dashboard's charts",
+        ));
+    }
+    if request.parameter("owner").is_some() {
+        return Err(ApiError::invalid(
+            "a dashboard has no owner; leave out the parameter owner",
+        ));
+    }
+    Ok(())
+}
+
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
+    refuse_unserved_parameters(request)?;
     let page = Page::parse(request)?;
+    let order = Order::parse(request)?;
     let organization = organization_id(node, request)?;
     let wanted: Vec<ResourceId> = request
         .parameters
@@ -98,23 +117,43 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
             return;
         }
         match content {
-            Content::Sound(record) => listed.push((id, json::summary(id, &record, organization))),
-            Content::Damaged(reason) => listed.push((id, json::damaged(id, &reason, organization))),
+            Content::Sound(record) => {
+                let key = order.map(|order| order.key(&record));
+                listed.push((key, id, json::summary(id, &record, organization)));
+            }
+            Content::Damaged(reason) => {
+                listed.push((None, id, json::damaged(id, &reason, organization)))
+            }
             Content::Deleted => {}
         }
     })?;
 
-    let (listed, links) = page.select(listed, |(id, _)| *id);
+    let (listed, links) = match order {
+        None => page.select(listed, |(_, id, _)| *id),
+        Some(_) => page.select_by(listed, |(key, id, _)| (key.clone(), id.0))?,
+    };
     let dashboards: Vec<_> = listed
         .into_iter()
-        .map(|(id, json)| with_rights(json, request, id))
+        .map(|(_, id, json)| with_rights(json, request, id))
         .collect();
     Ok(ApiResponse::ok(
         json!({"links": links, "dashboards": dashboards}),
     ))
 }
 
+/// Lists the variables that belong to no dashboard. Like any list, it leaves out what the sender may not read.
+pub(crate) fn list_variables(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
+    organization_id(node, request)?;
+    let variables = if may_use(&request.identity, Action::Read, None) {
+        node.dashboards.variables()?
+    } else {
+        Vec::new()
+    };
+    Ok(ApiResponse::ok(json!({"variables": variables})))
+}
+
 pub(crate) fn get(node: &Management, request: &ApiRequest, id: ResourceId) -> Result<ApiResponse> {
+    refuse_unserved_parameters(request)?;
     let organization = organization_id(node, request)?;
     let record = find_record(node, id)?;
     Ok(ApiResponse::ok(with_rights(
@@ -126,7 +165,9 @@ pub(crate) fn get(node: &Management, request: &ApiRequest, id: ResourceId) -> Re
 
 pub(crate) fn template(node: &Management, id: ResourceId) -> Result<ApiResponse> {
     let record = find_record(node, id)?;
-    Ok(ApiResponse::ok(to_template(&[record.dashboard])))
+    Ok(ApiResponse::ok(
+        Export::new(&[record.dashboard], &[]).resources,
+    ))
 }
 
 pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
@@ -157,7 +198,14 @@ pub(crate) fn replace(
     let writer = node.dashboards.lock();
     let stored = find_record(node, id)?;
     let is_current = body.revision.as_ref() == Some(&stored.revision);
+    let has_changed_cells = body.changes_cells(&stored);
     let dashboard = body.merge_into(stored.dashboard.clone())?;
+    if has_changed_cells && dashboard.charts == stored.dashboard.charts {
+        return Err(ApiError::invalid(
+            "cells only repeats the places of the charts, and cannot be changed; leave it out, and change xPos, yPos, width and \
+             height in charts",
+        ));
+    }
 
     // A client whose response was lost repeats its save with the revision that it had before.
     if !is_current && dashboard == stored.dashboard {

@@ -75,4 +75,33 @@ impl Page {
         }
         (items, links)
     }
+
+    /// Like [`Page::select`], but sorts by any key. Such pages can only be counted, so their links have an offset.
+    ///
+    /// # Errors
+    /// When the request has the parameter `after`.
+    pub(crate) fn select_by<T, K: Ord>(
+        &self,
+        mut items: Vec<T>,
+        key: impl Fn(&T) -> K,
+    ) -> Result<(Vec<T>, Links), ApiError> {
+        if self.after.is_some() {
+            return Err(ApiError::invalid(
+                "after works only in the order of the ids; use offset with this sortBy",
+            ));
+        }
+
+        items.sort_by_cached_key(key);
+        if self.is_descending {
+            items.reverse();
+        }
+        items.drain(..self.offset.min(items.len()));
+
+        let mut links = Links::new(format!("{}offset={}", self.link, self.offset));
+        if items.len() > self.limit {
+            links.next = Some(format!("{}offset={}", self.link, self.offset + self.limit));
+        }
+        items.truncate(self.limit);
+        Ok((items, links))
+    }
 }

@@ -115,6 +115,7 @@ const ROUTES: &[(&str, &str, RequiredRight, Handler)] = {
         ("GET", "dashboards", Nothing, |node, request, _| dashboards::list(node, request)),
         ("POST", "dashboards", Create(Dashboards), |node, request, _| dashboards::create(node, request)),
         ("POST", "dashboards/import", Create(Dashboards), |node, request, _| dashboards::import(node, request)),
+        ("GET", "dashboards/variables", Nothing, |node, request, _| dashboards::list_variables(node, request)),
         ("GET", "dashboards/*", Read(Dashboards), |node, request, ids| dashboards::get(node, request, ids[0])),
         ("PUT", "dashboards/*", Write(Dashboards), |node, request, ids| dashboards::replace(node, request, ids[0])),
         ("DELETE", "dashboards/*", Write(Dashboards), |node, _, ids| dashboards::delete(node, ids[0])),

@@ -2,6 +2,7 @@
 
 pub mod body_limit;
 pub mod connection;
+pub mod download;
 pub mod failure;
 pub mod influx_login;
 pub mod login;

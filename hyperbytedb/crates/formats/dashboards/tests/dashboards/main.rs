@@ -3,6 +3,7 @@
 // Clippy allows `unwrap` in tests, but not in their helpers.
 #![allow(clippy::unwrap_used)]
 
+mod export_rules;
 mod round_trip;
 mod templates;
 mod views;

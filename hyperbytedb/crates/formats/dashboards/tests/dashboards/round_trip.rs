@@ -1,11 +1,12 @@
 //! Random dashboards survive an export, and random input never panics.
 
-use dashboards::{Dashboard, Members, to_template, to_yaml, views};
+use dashboards::{Dashboard, Export, Members, to_template, to_yaml, views};
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;
 use proptest::sample::select;
 use serde_json::{Value, json};
 
+use super::export_rules::objections;
 use super::read_dashboards;
 
 /// Texts that YAML takes for something else, unless they are quoted.
@@ -59,7 +60,8 @@ fn chart() -> impl Strategy<Value = Value> {
     (vec(text(), 0..3), value(text().boxed())).prop_map(|(queries, option)| {
         let queries: Vec<Value> = queries
             .iter()
-            .map(|query| json!({"query": query, "language": "sql"}))
+            .zip(["flux", "sql"])
+            .map(|(query, language)| json!({"query": query, "language": language}))
             .collect();
         json!({"kind": "Xy", "width": 4, "queries": queries, "unknown": option})
     })
@@ -103,7 +105,8 @@ fn misshapen() -> impl Strategy<Value = Value> {
 proptest! {
     #[test]
     fn exported_dashboards_are_read_back_equal_from_json_and_from_yaml(dashboards in vec(dashboard(), 1..3)) {
-        let resources = to_template(&dashboards);
+        let resources = Export::new(&dashboards, &[]).resources;
+        let dashboards: Vec<_> = dashboards.iter().map(Dashboard::completed).collect();
 
         prop_assert_eq!(read_dashboards(&json!(resources).to_string()), Ok(dashboards.clone()));
         let yaml = to_yaml(&resources);
@@ -111,8 +114,17 @@ proptest! {
     }
 
     #[test]
+    fn export_obeys_the_rules_of_influxdb_or_says_that_influxdb_refuses_it(dashboards in vec(dashboard(), 1..4)) {
+        let export = Export::new(&dashboards, &[]);
+
+        let refusals = export.warnings.iter().filter(|warning| warning.starts_with("InfluxDB refuses"));
+        let objections = objections(&export.resources);
+        prop_assert_eq!(objections.len(), refusals.count(), "{:?}", objections);
+    }
+
+    #[test]
     fn exports_that_are_joined_into_one_file_keep_their_own_variables(dashboards in vec(dashboard(), 2)) {
-        let joined: String = dashboards.chunks(1).map(|one| to_yaml(&to_template(one))).collect();
+        let joined: String = dashboards.iter().map(|one| to_yaml(&to_template(one))).collect();
 
         prop_assert_eq!(read_dashboards(&joined), Ok(dashboards));
     }

@@ -28,6 +28,29 @@ pub(super) struct DashboardBody {
 }
 
 impl DashboardBody {
+    /// Returns true if the body has other `cells` than a response for `stored`. Those of another revision differ anyway.
+    pub fn changes_cells(&self, stored: &Record) -> bool {
+        let Some(BoundedValue(Value::Array(cells))) = &self.cells else {
+            return false;
+        };
+        if self.charts.is_some()
+            && self
+                .revision
+                .as_ref()
+                .is_some_and(|revision| *revision != stored.revision)
+        {
+            return false;
+        }
+
+        let places = cells
+            .iter()
+            .map(|cell| ["x", "y", "w", "h"].map(|member| cell[member].as_u64().unwrap_or(0)));
+        let has_views = cells
+            .iter()
+            .any(|cell| !cell["properties"].is_null() || !cell["name"].is_null());
+        has_views || !places.eq(stored.dashboard.places())
+    }
+
     /// The dashboard that the body describes. It takes from `base` what the body leaves out.
     pub fn merge_into(self, base: Dashboard) -> Result<Dashboard, ApiError> {
         let charts = match (items("charts", self.charts)?, items("cells", self.cells)?) {

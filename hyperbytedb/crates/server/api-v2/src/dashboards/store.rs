@@ -3,15 +3,18 @@
 //!
 //! A save overwrites the point, and the storage engine's versions let the later save win. A deletion deletes it, so that a merge
 //! of a backup can bring it back. It also leaves a marker, which tells a later run of a migration not to do so.
+//!
+//! A variable that belongs to no dashboard is a point of a second measurement.
 
 use std::sync::Arc;
 
 use auth::Identity;
-use dashboards::Dashboard;
+use dashboards::{Dashboard, SpareVariables, Template};
 use parking_lot::{Mutex, MutexGuard};
 use points::{Batch, FieldColumn, Strings, Table, TagSet, TimeSpan, Values};
 use replication::{Duty, SchemaChanger};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use services::write::{WriteDestination, WriteError, WriteService};
 use storage::{
     DEFAULT_POLICY, Engine, MeasurementScope, OldNamePolicy, PointOrder, PolicyChange, ResourceId,
@@ -23,6 +26,7 @@ use twox_hash::XxHash3_64;
 use crate::{ApiError, ErrorCode};
 
 const MEASUREMENT: &str = "dashboard";
+const VARIABLES_MEASUREMENT: &str = "variable";
 const ID_TAG: &str = "id";
 const JSON_FIELD: &str = "json";
 /// 2100-01-01. A time in the past would expire as soon as somebody gave every database a retention.
@@ -61,7 +65,7 @@ pub(super) struct PointKey {
 }
 
 impl PointKey {
-    pub fn for_dashboard(id: ResourceId) -> Self {
+    pub fn for_id(id: ResourceId) -> Self {
         Self {
             tags: TagSet(vec![(ID_TAG.to_string(), id.to_string())]),
             time_ns: POINT_TIME_NS,
@@ -71,7 +75,7 @@ impl PointKey {
     /// The id of the dashboard that belongs here, unless somebody has written a point where none does.
     fn proper_id(&self, proper_time_ns: i64) -> Option<ResourceId> {
         let id = ResourceId::parse(self.tags.get(ID_TAG)?)?;
-        (self.time_ns == proper_time_ns && self.tags == Self::for_dashboard(id).tags).then_some(id)
+        (self.time_ns == proper_time_ns && self.tags == Self::for_id(id).tags).then_some(id)
     }
 
     /// An id by which a stray point can be deleted. It is the same on all nodes.
@@ -94,12 +98,7 @@ impl Entry {
             tags: table.series[table.series_indexes[row] as usize].clone(),
             time_ns: table.times[row],
         };
-        let json = table.fields.iter().find_map(|field| match &field.values {
-            Values::String(texts) if field.name == JSON_FIELD && field.is_present(row) => {
-                Some(texts.get(row))
-            }
-            _ => None,
-        });
+        let json = json_in(table, row);
 
         let is_marker = json == Some(DELETED_MARKER.as_bytes());
         let proper_id = key.proper_id(if is_marker {
@@ -125,6 +124,15 @@ impl Entry {
             content,
         }
     }
+}
+
+fn json_in(table: &Table, row: usize) -> Option<&[u8]> {
+    table.fields.iter().find_map(|field| match &field.values {
+        Values::String(texts) if field.name == JSON_FIELD && field.is_present(row) => {
+            Some(texts.get(row))
+        }
+        _ => None,
+    })
 }
 
 fn parse_record(json: &[u8]) -> Result<Record, String> {
@@ -213,13 +221,35 @@ impl DashboardStore {
         filter: Option<&SeriesFilter>,
         mut visit: impl FnMut(Entry),
     ) -> Result<(), ApiError> {
+        self.visit_rows(MEASUREMENT, filter, |table, row| {
+            visit(Entry::read(table, row))
+        })
+    }
+
+    /// The definitions of the variables that belong to no dashboard. A stray point defines none, and must not stop an import.
+    pub(super) fn variables(&self) -> Result<Vec<Value>, ApiError> {
+        let mut specs = Vec::new();
+        self.visit_rows(VARIABLES_MEASUREMENT, None, |table, row| {
+            specs.extend(
+                json_in(table, row).and_then(|json| serde_json::from_slice::<Value>(json).ok()),
+            );
+        })?;
+        Ok(SpareVariables::find(&[Template::of_variables(specs)], &[]).valid)
+    }
+
+    fn visit_rows(
+        &self,
+        measurement: &str,
+        filter: Option<&SeriesFilter>,
+        mut visit: impl FnMut(&Table, usize),
+    ) -> Result<(), ApiError> {
         // A node that still lacks points would call a dashboard deleted, or import it a second time.
         self.changes.check_duty(Duty::ReadPoints)?;
 
         let name = TableName {
             database: system_databases::DASHBOARDS.to_string(),
             policy: DEFAULT_POLICY.to_string(),
-            measurement: MEASUREMENT.to_string(),
+            measurement: measurement.to_string(),
         };
         let snapshot = match self.engine.table_snapshot(&name, TimeSpan::ALL) {
             Ok(Some(snapshot)) => snapshot,
@@ -234,7 +264,7 @@ impl DashboardStore {
             PointOrder::BySeries,
             READ_MEMORY_BYTES,
             &mut |table| {
-                (0..table.rows()).for_each(|row| visit(Entry::read(&table, row)));
+                (0..table.rows()).for_each(|row| visit(&table, row));
                 true
             },
         )?;
@@ -271,20 +301,30 @@ impl Writer<'_> {
     pub fn save(&self, id: ResourceId, record: &Record) -> Result<(), ApiError> {
         let json = serde_json::to_vec(record)
             .expect("texts, numbers and JSON values can always be serialized");
-        self.write(PointKey::for_dashboard(id), &json)
+        self.write(MEASUREMENT, PointKey::for_id(id), &json)
+    }
+
+    /// Replaces the variable of the same name. Its tag is a hash, because a name may be longer than a tag.
+    pub fn save_variable(&self, name: &str, definition: &Value) -> Result<(), ApiError> {
+        let key = PointKey::for_id(ResourceId(XxHash3_64::oneshot(name.as_bytes())));
+        self.write(
+            VARIABLES_MEASUREMENT,
+            key,
+            definition.to_string().as_bytes(),
+        )
     }
 
     pub fn delete(&self, key: PointKey) -> Result<(), ApiError> {
         // No filter selects only the series of a stray point, so the marker overwrites it.
         let Some(id) = key.proper_id(POINT_TIME_NS) else {
-            return self.write(key, DELETED_MARKER.as_bytes());
+            return self.write(MEASUREMENT, key, DELETED_MARKER.as_bytes());
         };
 
         let marker = PointKey {
             time_ns: MARKER_TIME_NS,
             ..key
         };
-        self.write(marker, DELETED_MARKER.as_bytes())?;
+        self.write(MEASUREMENT, marker, DELETED_MARKER.as_bytes())?;
 
         Ok(self.store.changes.apply(&SchemaChange::Delete {
             database: system_databases::DASHBOARDS.to_string(),
@@ -296,13 +336,13 @@ impl Writer<'_> {
         })?)
     }
 
-    fn write(&self, key: PointKey, json: &[u8]) -> Result<(), ApiError> {
+    fn write(&self, measurement: &str, key: PointKey, json: &[u8]) -> Result<(), ApiError> {
         self.store.create_database()?;
 
         let mut texts = Strings::default();
         texts.push(json);
         let table = Table {
-            measurement: MEASUREMENT.to_string(),
+            measurement: measurement.to_string(),
             series: vec![key.tags],
             series_indexes: vec![0],
             times: vec![key.time_ns],

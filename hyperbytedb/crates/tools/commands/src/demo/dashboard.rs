@@ -27,7 +27,7 @@ pub(super) fn install(connection: &Connection, bucket: &str) -> Result<String, C
         .as_array()
         .is_some_and(|others| others.iter().any(|other| other["name"] == name));
     if !exists {
-        let template = Value::Array(to_template(&[dashboard]));
+        let template = Value::Array(to_template(&dashboard));
         request(Method::POST, "/api/v2/dashboards/import", Some(&template))?;
     }
     Ok(name)

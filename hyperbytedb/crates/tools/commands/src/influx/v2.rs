@@ -8,6 +8,7 @@ mod call;
 mod command;
 mod configs;
 mod dashboards;
+mod export;
 mod help;
 mod members;
 mod output;
@@ -17,6 +18,7 @@ mod secrets;
 mod streams;
 mod task_runs;
 mod tasks;
+mod template_task;
 mod write;
 
 use std::process::ExitCode;
@@ -43,6 +45,7 @@ const COMMANDS: &[&[Command]] = &[
     streams::COMMANDS,
     apply::COMMANDS,
     dashboards::COMMANDS,
+    export::COMMANDS,
     backup::COMMANDS,
     restore::COMMANDS,
 ];

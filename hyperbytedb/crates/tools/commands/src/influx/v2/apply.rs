@@ -1,16 +1,17 @@
-//! `apply`: installs the dashboards, buckets and tasks of templates. It only ever adds, and changes nothing that exists.
+//! `apply`: installs the dashboards, buckets and tasks of templates. It only ever adds, and changes none of those that exist.
 
 mod files;
 mod plan;
-mod task;
+mod remote;
 
 use std::io::{self, IsTerminal};
 
 use api_types::{Bucket, BucketList, Task, TaskList};
 use client::output::{escape_line, format_count, print, print_json, warn};
-use dashboards::{Dashboard, ImportOutcome, Resource, to_template};
+use dashboards::{Dashboard, Export, ImportOutcome, Resource, to_template};
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use self::plan::{Plan, PlannedBucket};
 use super::Result;
@@ -19,10 +20,10 @@ use super::call::{Call, with_query};
 use super::command::{Command, Flag, Word};
 use super::dashboards::DASHBOARDS;
 use super::tasks::TASKS;
+use super::template_task as task;
 
 pub(super) const APPLY_WORD: Word = &["apply"];
 
-const DOWNLOAD_ADVICE: &str = "download the file, read it, and pass it with --file";
 const NO_EFFECT: &str = "has no effect";
 
 #[rustfmt::skip]
@@ -31,7 +32,8 @@ pub(super) const COMMANDS: &[Command] = &[Command {
     help: "Install the dashboards, buckets and tasks of templates",
     operands: None,
     flags: &[
-        Flag::value("file", "PATH", "a template, or a directory of them; may be repeated (default: standard input)").or(&["f"]),
+        Flag::value("file", "PATH", "a template, its URL, or a directory of templates; may be repeated (default: standard input)").or(&["f"]),
+        Flag::value("template-url", "URL", "the URL of a template; may be repeated").or(&["u"]),
         Flag::switch("recurse", "also read the directories within a directory").or(&["R"]),
         Flag::value("force", "yes", "do not ask for confirmation"),
         Flag::value("filter", "kind=KIND|resource=KIND:NAME", "leave out these resources; may be repeated"),
@@ -40,7 +42,6 @@ pub(super) const COMMANDS: &[Command] = &[Command {
         Flag::value("encoding", "FORMAT", "has no effect; YAML and JSON are recognized by their content").or(&["e"]),
         Flag::switch("disable-color", NO_EFFECT),
         Flag::switch("disable-table-borders", NO_EFFECT),
-        Flag::refused("template-url", DOWNLOAD_ADVICE).or(&["u"]),
         Flag::refused("stack-id", "the node has no stacks; applying a template again adds only what is missing"),
         Flag::refused("secret", "store secrets with `hyperbytedb influx secret update`"),
     ],
@@ -54,6 +55,7 @@ enum Outcome {
     Created,
     Unchanged,
     Beside,
+    Replaced,
     LeftOut,
     Failed,
 }
@@ -126,6 +128,14 @@ fn apply(call: &Call<'_>) -> Result {
     for dashboard in &plan.dashboards {
         record(apply_dashboard(call, dashboard)?);
     }
+    for variable in &plan.variables {
+        let applied = apply_variable(call, variable);
+        record(
+            applied.unwrap_or_else(|error| {
+                Applied::failed("Variable", variable_name(variable), &error)
+            }),
+        );
+    }
     for bucket in &plan.buckets {
         let applied = apply_bucket(call, bucket);
         record(applied.unwrap_or_else(|error| Applied::failed("Bucket", &bucket.name, &error)));
@@ -171,9 +181,13 @@ fn confirm(call: &Call<'_>, plan: &Plan) -> Result {
         .dashboards
         .iter()
         .map(|it| ("Dashboard", it.name.as_str()));
+    let variables = plan
+        .variables
+        .iter()
+        .map(|it| ("Variable", variable_name(it)));
     let buckets = plan.buckets.iter().map(|it| ("Bucket", it.name.as_str()));
     let tasks = plan.tasks.iter().map(|it| ("Task", it.name()));
-    for (kind, name) in dashboards.chain(buckets).chain(tasks) {
+    for (kind, name) in dashboards.chain(variables).chain(buckets).chain(tasks) {
         warn(&format!("{kind} {name:?}"));
     }
     warn("Create those of these that are missing? (y/n)");
@@ -186,37 +200,81 @@ fn confirm(call: &Call<'_>, plan: &Plan) -> Result {
     Err("nothing was applied".into())
 }
 
-fn apply_dashboard(call: &Call<'_>, dashboard: &Dashboard) -> Result<Applied> {
-    #[derive(Deserialize)]
-    struct Imported {
-        id: String,
-        outcome: ImportOutcome,
+/// What the node has done with a dashboard or a variable.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Imported {
+    #[serde(default)]
+    id: String,
+    outcome: ImportOutcome,
+    #[serde(default)]
+    undefined_variables: Vec<String>,
+}
+
+impl Imported {
+    fn report(&self, kind: &str, name: &str) -> Applied {
+        let (outcome, message) = match self.outcome {
+            ImportOutcome::Created => (Outcome::Created, "was created"),
+            ImportOutcome::Unchanged => (Outcome::Unchanged, "exists already"),
+            ImportOutcome::Beside => (
+                Outcome::Beside,
+                "was created beside a different dashboard of that name",
+            ),
+            ImportOutcome::Replaced => (
+                Outcome::Replaced,
+                "has replaced the stored variable of that name; existing dashboards keep their own",
+            ),
+        };
+        Applied::new(kind, name, outcome, message)
     }
+}
+
+fn import<T: DeserializeOwned>(call: &Call<'_>, resources: &[Value]) -> Result<T> {
+    let path = with_query(
+        &format!("{DASHBOARDS}/import"),
+        &[("org", call.organization()?.as_deref())],
+    );
+    call.post(&path, &resources)
+}
+
+fn apply_dashboard(call: &Call<'_>, dashboard: &Dashboard) -> Result<Applied> {
     #[derive(Deserialize)]
     struct Response {
         dashboards: [Imported; 1],
     }
 
     let name = &dashboard.name;
-    let path = with_query(
-        &format!("{DASHBOARDS}/import"),
-        &[("org", call.organization()?.as_deref())],
-    );
     let Response {
         dashboards: [imported],
-    } = call
-        .post(&path, &to_template(std::slice::from_ref(dashboard)))
+    } = import(call, &to_template(dashboard))
         .map_err(|error| format!("cannot store the dashboard {name:?}: {error}"))?;
 
-    let (outcome, message) = match imported.outcome {
-        ImportOutcome::Created => (Outcome::Created, "was created"),
-        ImportOutcome::Unchanged => (Outcome::Unchanged, "exists already"),
-        ImportOutcome::Beside => (
-            Outcome::Beside,
-            "was created beside a different dashboard of that name",
-        ),
-    };
-    Ok(Applied::new("Dashboard", name, outcome, message).with_id(&imported.id))
+    for variable in &imported.undefined_variables {
+        warn(&format!(
+            "warning: the dashboard {name:?} uses the variable {variable:?}, which is not defined. Apply the template that defines it, \
+             then apply this one again, and delete the older dashboard in the console"
+        ));
+    }
+    Ok(imported.report("Dashboard", name).with_id(&imported.id))
+}
+
+fn variable_name(variable: &Value) -> &str {
+    variable["name"].as_str().unwrap_or_default()
+}
+
+fn apply_variable(call: &Call<'_>, variable: &Value) -> Result<Applied> {
+    #[derive(Deserialize)]
+    struct Response {
+        variables: [Imported; 1],
+    }
+
+    let mut template = Export::default();
+    template.add("Variable", variable);
+    let Response {
+        variables: [imported],
+    } = import(call, &template.resources)?;
+
+    Ok(imported.report("Variable", variable_name(variable)))
 }
 
 fn apply_bucket(call: &Call<'_>, bucket: &PlannedBucket) -> Result<Applied> {

@@ -27,6 +27,7 @@ use super::Result;
 use super::apply::APPLY_WORD;
 use super::buckets::BUCKET_WORD;
 use super::command::Command;
+use super::export::EXPORT_WORD;
 use crate::go_flags::{FlagError, GoFlags, environment_variable};
 use crate::health::local_endpoint;
 use crate::influx::{ADDRESS_FLAGS, connection_from_flags, names_address};
@@ -473,7 +474,7 @@ impl<'a> Call<'a> {
         let mut connection = self.connection()?;
         // The token may be `USER:PASSWORD`. `delete` must then keep the list of 1.x, which includes the buckets that the
         // user may only write: without a match, it would reach all policies.
-        if [BUCKET_WORD, APPLY_WORD].contains(&self.command.words[0]) {
+        if [BUCKET_WORD, APPLY_WORD, EXPORT_WORD].contains(&self.command.words[0]) {
             connection = connection.with_header(V2_BUCKETS_HEADER, "1");
         }
         if matches!(self.target()?.1, Login::Password(..) | Login::Stored) {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use dashboards::Template;
 
-use super::DOWNLOAD_ADVICE;
+use super::remote;
 use crate::go_flags::FlagError;
 use crate::influx::v2::Result;
 use crate::influx::v2::call::Call;
@@ -34,6 +34,11 @@ impl TemplateFiles {
         self.templates.push(template);
         Ok(())
     }
+
+    fn fetch(&mut self, url: &str) -> Result {
+        let (name, text) = remote::fetch(url)?;
+        self.add(name, Ok(text))
+    }
 }
 
 pub(super) fn read_templates(call: &Call<'_>) -> Result<TemplateFiles> {
@@ -44,7 +49,8 @@ pub(super) fn read_templates(call: &Call<'_>) -> Result<TemplateFiles> {
     };
 
     let arguments = call.flags.all("file");
-    if arguments.is_empty() {
+    let urls = call.flags.all("template-url");
+    if arguments.is_empty() && urls.is_empty() {
         if io::stdin().is_terminal() {
             return Err("name a template with --file".into());
         }
@@ -55,9 +61,16 @@ pub(super) fn read_templates(call: &Call<'_>) -> Result<TemplateFiles> {
     }
 
     for argument in arguments {
+        if remote::is_url(argument) {
+            files.fetch(argument)?;
+            continue;
+        }
         for path in find_files(argument, call.is_on("recurse"))? {
             files.add(path.display().to_string(), fs::read_to_string(&path))?;
         }
+    }
+    for url in urls {
+        files.fetch(url)?;
     }
     Ok(files)
 }
@@ -75,9 +88,6 @@ fn parse_references(arguments: &[String]) -> Result<BTreeMap<String, String>> {
 
 /// The files that one `--file` stands for.
 fn find_files(argument: &str, recurses: bool) -> Result<Vec<PathBuf>> {
-    if argument.starts_with("http://") || argument.starts_with("https://") {
-        return Err(format!("this program fetches no URLs: {DOWNLOAD_ADVICE}").into());
-    }
     let path = Path::new(argument);
     if !path.is_dir() {
         return Ok(vec![path.to_path_buf()]);

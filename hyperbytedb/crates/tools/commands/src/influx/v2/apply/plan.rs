@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use api_types::{BucketBody, RetentionRule};
 use client::output::shell_quote;
-use dashboards::{Dashboard, Kind, Resource, gather_dashboards};
+use dashboards::{Dashboard, Kind, Resource, SpareVariables, gather_dashboards};
 use serde_json::Value;
 
 use super::files::TemplateFiles;
@@ -18,10 +18,12 @@ const PARAMETERS_ADVICE: &str =
 #[derive(Default)]
 pub(super) struct Plan {
     pub dashboards: Vec<Dashboard>,
+    /// The variables that none of the dashboards uses.
+    pub variables: Vec<Value>,
     pub buckets: Vec<PlannedBucket>,
     pub tasks: Vec<Resource>,
     /// Each with the reason.
-    pub left_out: Vec<(Resource, &'static str)>,
+    pub left_out: Vec<(Resource, String)>,
     pub notes: Vec<String>,
 }
 
@@ -76,7 +78,7 @@ impl Plan {
             }
         }
 
-        plan.leave_out_unused_variables(&files);
+        plan.add_spare_variables(&files);
         Ok(plan)
     }
 
@@ -120,7 +122,7 @@ impl Plan {
                     .resources
                     .extract_if(.., |resource| filter.matches(resource));
                 self.left_out
-                    .extend(matching.map(|resource| (resource, "a filter names it")));
+                    .extend(matching.map(|resource| (resource, "a filter names it".to_string())));
             }
             if self.left_out.len() == count_before {
                 self.notes
@@ -144,7 +146,7 @@ impl Plan {
         match resource.kind() {
             Kind::Bucket if resource.name().starts_with('_') => {
                 let reason = "a name that begins with an underscore belongs to the server";
-                self.left_out.push((resource.clone(), reason));
+                self.left_out.push((resource.clone(), reason.to_string()));
             }
             Kind::Bucket => self.buckets.push(PlannedBucket::read(resource)?),
             Kind::Task if has_parameters(&resource.spec) => {
@@ -156,28 +158,22 @@ impl Plan {
             Kind::Task => self.tasks.push(resource.clone()),
             Kind::Telegraf => {
                 let reason = "the node stores no Telegraf configurations; give Telegraf the text in its \"config\"";
-                self.left_out.push((resource.clone(), reason));
+                self.left_out.push((resource.clone(), reason.to_string()));
             }
             Kind::Dashboard | Kind::Variable | Kind::Label | Kind::Alert | Kind::Unknown => {}
         }
         Ok(())
     }
 
-    /// A node has variables only within dashboards, so a later command could not find these.
-    fn leave_out_unused_variables(&mut self, files: &TemplateFiles) {
-        let used: BTreeSet<&str> = self
-            .dashboards
-            .iter()
-            .flat_map(|dashboard| &dashboard.variables)
-            .filter_map(|variable| variable["name"].as_str())
-            .collect();
-        let unused = files
-            .templates
-            .iter()
-            .flat_map(|template| template.resources_with_kind(Kind::Variable))
-            .filter(|variable| !used.contains(variable.name()))
-            .map(|variable| (variable.clone(), "no dashboard of this command uses it"));
-        self.left_out.extend(unused);
+    fn add_spare_variables(&mut self, files: &TemplateFiles) {
+        let spare = SpareVariables::find(&files.templates, &self.dashboards);
+        self.variables = spare.valid;
+
+        let invalid = spare
+            .invalid
+            .into_iter()
+            .map(|(variable, cause)| (variable, format!("no dashboard could have it: {cause}")));
+        self.left_out.extend(invalid);
     }
 }
 
