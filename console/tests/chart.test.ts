@@ -45,6 +45,15 @@ test('nulls between evenly spaced points do not break a line, but an outage does
   deepEqual(segments(Float64Array.of(0, 1), [null, undefined]), [])
 })
 
+test('a line that spans pauses is broken only where a pause has a null', () => {
+  const times = Float64Array.of(0, 1, 2, 100, 101, 150, 200)
+
+  deepEqual(segments(times, [1, 1, 1, 1, 1, null, 1], true), [
+    [0, 4],
+    [6, 6],
+  ])
+})
+
 test('quantities of different size get separate charts, and the lines of one quantity stay together', () => {
   const line = (quantity: string, value: number) => ({ label: `${quantity} ${value}`, quantity, values: [value] })
   const lines = [line('cpu', 90), line('bytes', 8e9), line('cpu', 0.1), line('memory', -40), line('errors', 0)]

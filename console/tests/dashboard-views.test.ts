@@ -1,11 +1,13 @@
 import { deepEqual, equal } from 'node:assert/strict'
 import { test } from 'node:test'
 import { stacked } from '../src/chart/layout'
+import { type DashboardCell, queriesOf } from '../src/dashboards/document'
 import { axisOptions, legendText, tickLabels } from '../src/dashboards/views/axis'
-import { templateLines } from '../src/dashboards/views/cell-lines'
+import { cellLines, lineOptionsOf } from '../src/dashboards/views/cell-lines'
 import { cellTable } from '../src/dashboards/views/cell-table'
 import { newestValue } from '../src/dashboards/views/newest-value'
 import { reachedThreshold, thresholdsOf, valueText } from '../src/dashboards/views/numbers'
+import type { Result } from '../src/result/run'
 import { Table } from '../src/result/table'
 import type { Series } from '../src/server/query'
 import { randomSource } from './random.mjs'
@@ -17,6 +19,8 @@ function tableOf(...series: Series[]): Table {
   for (const one of series) table.add(one)
   return table
 }
+
+const templateLines = (results: Result[], cell: DashboardCell) => cellLines(results, lineOptionsOf(cell))
 
 const resultOf = (...series: Series[]) => ({ name: '_result', table: tableOf(...series), messages: [] })
 
@@ -80,6 +84,46 @@ test('a single value of windows without a time is that of the newest window', ()
   equal(newestValue([tableOf(...windows)]), 9)
 })
 
+test('a single value of rows with the same time is that of the first row, and of the first query', () => {
+  const means = [30, 55, 5].map((mean) => ({
+    tags: { cpu: `${mean}` },
+    columns: ['_value', '_stop'],
+    values: [[mean, at(9)]],
+  }))
+  const queries = [{ query: 'a' }, { query: 'b' }]
+
+  equal(newestValue([tableOf(...means)]), 30)
+  deepEqual(
+    ['Single_Stat', 'Gauge', 'Single_Stat_Plus_Line'].map((kind) => queriesOf({ kind, queries }).length),
+    [1, 1, 2],
+  )
+})
+
+test('a single value may be a date or a time, but the time of an empty row is no value', () => {
+  const shownValue = (language: 'influxql' | 'sql', columns: string[], row: (string | null)[]) => {
+    const table = new Table(language)
+    table.add({ columns, values: [row] })
+    return newestValue([table])
+  }
+
+  equal(shownValue('influxql', ['time', 'last'], [at(1), '2031-05-17']), '2031-05-17')
+  equal(shownValue('sql', ['max(time)'], [at(1)]), at(1))
+  equal(shownValue('influxql', ['time', 'last'], [at(1), null]), undefined)
+})
+
+test('a chart from the Query page names its lines without the tags that all of them share', () => {
+  const table = new Table('sql')
+  const rows = [1, 2].flatMap((second) => ['kitchen', '7'].map((room) => [at(second), 'sensor', room, 20]))
+  table.add({ columns: ['time', 'domain', 'room', 'value'], values: rows })
+
+  const lines = templateLines([{ table, messages: [] }], { queries: [{ query: 'q', language: 'sql' }] })
+
+  deepEqual(
+    lines?.lines.map(({ label }) => label),
+    ['kitchen', 'room=7'],
+  )
+})
+
 test('a value has the cell’s decimal places, prefix and suffix, and the colour of the threshold that it has reached', () => {
   const colors = [
     { type: 'text', hex: '#00f' },
@@ -139,8 +183,8 @@ test('a chart takes the columns that its cell names, and names its lines by what
   deepEqual(
     lines?.lines.map(({ label, values }) => [label, values]),
     [
-      ['host=a', [1]],
-      ['host=b', [2]],
+      ['a', [1]],
+      ['b', [2]],
     ],
   )
 
@@ -162,8 +206,9 @@ test('an axis has its prefix, its suffix and the units of its base', () => {
   const axis = (options: object) => axisOptions({ axes: [{ name: 'y', ...options }] }, 'y')
 
   deepEqual(tickLabels([0, 2 ** 20, 2 ** 21], 2 ** 20, axis({ base: '2', suffix: 'iB' })), ['0iB', '1MiB', '2MiB'])
-  deepEqual(tickLabels([500, 1000], 500, axis({ base: 10, suffix: ' W' })), ['0.5 kW', '1 kW'])
+  deepEqual(tickLabels([500, 1000], 500, axis({ base: 10, suffix: ' W' })), ['500 W', '1 kW'])
   deepEqual(tickLabels([500, 1000], 500, axis({ prefix: '$' })), ['$500', '$1,000'])
+  deepEqual(tickLabels([512, 1024, 1536], 512, axis({ base: 2 })), ['512', '1K', '1.5K'])
   equal(legendText(1536, axis({ base: '2', suffix: 'B' })), '1.5KB')
   deepEqual([axis({ domain: [0, 100] }).max, axis({ domain: [5, 5] }).max], [100, undefined])
 })

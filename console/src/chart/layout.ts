@@ -63,9 +63,9 @@ export type Segment = [first: number, last: number]
 
 /**
  * Splits a line where points are missing. Nulls alone do not split it: a grouping by a shorter interval than that of
- * the points has nulls between all of them.
+ * the points has nulls between all of them. With `spansPauses`, no pause without a null splits it, however long.
  */
-export function segments(times: Float64Array, values: Value[]): Segment[] {
+export function segments(times: Float64Array, values: Value[], spansPauses = false): Segment[] {
   const indexes: number[] = []
   for (let index = 0; index < values.length; index++) if (typeof values[index] === 'number') indexes.push(index)
   const pointTimes = Float64Array.from(indexes, (index) => times[index] ?? 0)
@@ -78,7 +78,7 @@ export function segments(times: Float64Array, values: Value[]): Segment[] {
     const current = found.at(-1)
     const pause = pauses[point] ?? 0
     const hasNullGap = current && pause > GAP_WITH_NULL * usual && values.slice(current[1], index).includes(null)
-    if (!current || hasNullGap || pause > longPause) found.push([index, index])
+    if (!current || hasNullGap || (!spansPauses && pause > longPause)) found.push([index, index])
     else current[1] = index
   }
   return found

@@ -28,6 +28,8 @@ export interface PlotSettings extends TimeAxis {
   threshold?: number
   /** Whether each value lasts until the next one, instead of changing gradually. */
   isStepped?: boolean
+  /** Whether a line goes on while its sensor is quiet, as in InfluxDB. Steps always do. */
+  spansPauses?: boolean
   /** Whether each value is a bar. */
   hasBars?: boolean
   /** Whether the area below each line is filled. */
@@ -43,6 +45,8 @@ export interface PlotSettings extends TimeAxis {
 const HUES = [255, 30, 150, 320, 85, 200, 0, 120, 285, 60]
 /** Room for a date and a margin. */
 const TIME_LABEL_PX = 90
+/** Room for half a date, so that the last label of the time axis is whole. */
+const RIGHT_PADDING_PX = 36
 export const CHARACTER_PX = 6.5
 /** A shorter drag is a click. */
 const MIN_DRAG_PX = 4
@@ -52,6 +56,9 @@ const MIN_SEGMENT_PX = 4
 const VALUE_MARGIN = 0.1
 const SHADE_OPACITY = 0.14
 
+export const lineColour = (rank: number, isDark: boolean, opacity = 1): string =>
+  `oklch(${isDark ? 0.76 : 0.56} 0.15 ${HUES[rank % HUES.length]} / ${opacity})`
+
 function lineSeries(
   settings: PlotSettings,
   { label, values }: PlotSettings['lines'][number],
@@ -59,17 +66,14 @@ function lineSeries(
   sharedCharacters: number,
 ): uPlot.Series {
   const { times, isDark, hiddenLines, isStepped, hasBars, isShaded, isStacked, valueText = legendValue } = settings
-  const parts = segments(times, values)
+  const parts = segments(times, values, isStepped || settings.spansPauses)
   const x = (plot: uPlot, point: number): number => plot.valToPos(times[point] ?? 0, 'x', true)
   const isShort = (plot: uPlot, [first, last]: Segment): boolean =>
     x(plot, last) - x(plot, first) < MIN_SEGMENT_PX * devicePixelRatio
   // A stack is coloured from its bottom, so that a line has the same colour as it has without the stack.
   const rank = isStacked ? settings.lines.length - 1 - index : index
-  const hue = HUES[rank % HUES.length]
-  const colour = (opacity: number): string => `oklch(${isDark ? 0.76 : 0.56} 0.15 ${hue} / ${opacity})`
+  const colour = (opacity: number): string => lineColour(rank, isDark, opacity)
   const stroke = colour(1)
-  // The shades of a stack cover each other, and would mix if they were translucent.
-  const shade = isStacked ? `oklch(${isDark ? 0.33 : 0.91} 0.05 ${hue})` : colour(SHADE_OPACITY)
   const common: uPlot.Series = {
     label: legendName(label, sharedCharacters),
     stroke,
@@ -88,7 +92,7 @@ function lineSeries(
     ...common,
     dash: rank < HUES.length ? undefined : [2 + 2 * Math.floor(rank / HUES.length), 3],
     width: 1.5,
-    fill: isShaded ? shade : undefined,
+    fill: isShaded ? colour(SHADE_OPACITY) : undefined,
     ...(isStepped && { paths: uPlot.paths.stepped?.({ align: 1 }) }),
     gaps: (plot): uPlot.Series.Gaps =>
       parts.slice(1).map(([first], previous) => [x(plot, parts[previous]?.[1] ?? first), x(plot, first)]),
@@ -177,6 +181,7 @@ export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
     width: element.clientWidth,
     height: settings.height,
     ms: 1,
+    padding: [null, RIGHT_PADDING_PX, null, null],
     tzDate: (time): Date => (zone === 'utc' ? uPlot.tzDate(new Date(time), 'Etc/UTC') : new Date(time)),
     cursor: { drag: { setScale: !onRange }, focus: { prox: 24 } },
     focus: { alpha: 0.3 },

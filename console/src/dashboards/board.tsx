@@ -11,9 +11,10 @@ import { RenameDialog } from './dialogs'
 import { asText, cellName, type Dashboard, type DashboardCell, queriesOf } from './document'
 import { moved, placesOf } from './layout'
 import { QueryQueue, useAnswers } from './queries/queue'
-import { requestFor } from './queries/request'
+import { reductionOf } from './queries/reduction'
+import { type QueryRequest, requestFor } from './queries/request'
 import { runQuery } from './queries/run'
-import { Variables } from './queries/variables'
+import { type Outcome, Variables } from './queries/variables'
 
 interface Props {
   dashboard: Dashboard
@@ -56,7 +57,9 @@ export function Board({ dashboard, parameters, onEdit }: Props): JSX.Element {
 
   const { variables, requests } = useAnswers(queue, true, (answerOf) => {
     const variables = new Variables(dashboard.variables, chosenLabels(parameters), range, answerOf)
-    return { variables, requests: cells.map((cell) => queriesOf(cell).map((query) => variables.request(query))) }
+    const requestsOf = (cell: DashboardCell): Outcome<QueryRequest>[] =>
+      queriesOf(cell).map((query) => variables.request({ ...query, reduction: reductionOf(cell) }))
+    return { variables, requests: cells.map(requestsOf) }
   })
 
   const change = (index: number, options: DashboardCell): void =>

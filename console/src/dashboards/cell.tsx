@@ -1,13 +1,14 @@
 import type { JSX } from 'preact'
 import { useEffect, useErrorBoundary, useId, useRef, useState } from 'preact/hooks'
 import type { TimeAxis } from '../chart/plot'
+import { moment } from '../format'
 import { asText, cellName, type DashboardCell, kindOf } from './document'
 import type { Place } from './layout'
 import { type QueryQueue, useAnswers } from './queries/queue'
 import type { Answer, QueryRequest } from './queries/request'
 import type { Outcome } from './queries/variables'
 import { Note } from './views/note'
-import { Message, View } from './views/view'
+import { Message, Remark, View } from './views/view'
 
 /** Cells this far beyond the screen are loaded too, so that they are ready when the user scrolls to them. */
 const NEAR_MARGIN = '300px'
@@ -54,6 +55,7 @@ function Body({ cell, requests, queue, isNear, onRange, onReset }: Props & { isN
   useEffect(() => reset(), [answers, cell])
 
   const failure = requests.flatMap((request) => ('failure' in request ? [request.failure] : []))[0]
+  const old = answers?.find(({ refreshError }) => refreshError)
   const content = (): JSX.Element => {
     if (drawingError) return <Message isError>This cell cannot be drawn: {String(drawingError)}</Message>
     if (failure) return <Message isError>{failure}</Message>
@@ -63,8 +65,11 @@ function Body({ cell, requests, queue, isNear, onRange, onReset }: Props & { isN
   }
 
   return (
-    <div class="cell-body" aria-busy={!failure && current.includes(undefined)}>
+    <div class={old ? 'cell-body old' : 'cell-body'} aria-busy={!failure && current.includes(undefined)}>
       {content()}
+      {!failure && old && (
+        <Remark texts={[`Old result of ${moment(old.receivedAt ?? Number.NaN)}: ${old.refreshError?.message}`]} />
+      )}
     </div>
   )
 }

@@ -71,10 +71,20 @@ function languageOf(name: unknown): Language | undefined {
   return name === 'influxql' || name === 'sql' || name === 'flux' ? name : undefined
 }
 
+/** Whether a cell shows nothing but one value. */
+export const isSingleValue = (cell: DashboardCell): boolean =>
+  kindOf(cell) === 'Single_Stat' || kindOf(cell) === 'Gauge'
+
+export const isChart = (cell: DashboardCell): boolean =>
+  kindOf(cell) === 'Xy' || kindOf(cell) === 'Single_Stat_Plus_Line'
+
+export const isStack = ({ position, geom }: DashboardCell): boolean => position === 'stacked' || geom === 'stacked'
+
+/** The queries that a cell runs. As in InfluxDB, a single value or a gauge runs only its first. */
 export function queriesOf(cell: DashboardCell): CellQuery[] {
   if (kindOf(cell) === 'Markdown') return []
 
-  return asRecords(cell.queries)
+  const queries = asRecords(cell.queries)
     .map((query) => ({
       query: asText(query.query),
       language: languageOf(query.language),
@@ -82,6 +92,9 @@ export function queriesOf(cell: DashboardCell): CellQuery[] {
       retentionPolicy: asText(query.retentionPolicy) || undefined,
     }))
     .filter(({ query }) => query.trim() !== '')
+  return isSingleValue(cell) ? queries.slice(0, 1) : queries
 }
+
+export const isFromQueryPage = (cell: DashboardCell): boolean => queriesOf(cell).some(({ language }) => language)
 
 export const isFlux = ({ language = 'flux' }: CellQuery): boolean => language === 'flux'

@@ -16,7 +16,7 @@ export interface Lines {
 
 export const LINES_MAX = 50
 /** Numbers that a chart draws without a pause that somebody notices. */
-const VALUES_MAX = 2_000_000
+export const VALUES_MAX = 2_000_000
 
 export interface Line {
   measurement: string
@@ -50,7 +50,7 @@ export function timePlaceOf(series: SeriesRows, { language }: Table): number | u
 }
 
 /** Without `GROUP BY`, tags are columns like others. Texts that repeat are taken for them, so that each gets its line. */
-function byTags(series: SeriesRows, time: number, mayHaveTimes: boolean): SeriesRows[] {
+export function byTags(series: SeriesRows, time: number, mayHaveTimes: boolean): SeriesRows[] {
   const { label, rows } = series
   const texts = columnsOf(series, (cell) => typeof cell === 'string')
   const tags = texts.filter(([, place]) => {
@@ -71,8 +71,10 @@ function byTags(series: SeriesRows, time: number, mayHaveTimes: boolean): Series
     else parts.set(key, [row])
   }
   return [...parts.values()].map((rows) => {
-    const own = tags.map(([name, place]) => `${name}=${rows[0]![place] ?? ''}`)
-    return { ...series, label: [label, ...own].filter(Boolean).join(', '), rows }
+    const own = tags.map(([name, place]): [string, string] => [name, String(rows[0]![place] ?? '')])
+    const ownLabels = own.map(([name, value]) => `${name}=${value}`)
+    const allTags = { ...series.tags, ...Object.fromEntries(own) }
+    return { ...series, label: [label, ...ownLabels].filter(Boolean).join(', '), tags: allTags, rows }
   })
 }
 

@@ -1,5 +1,5 @@
 import { streamFlux } from '../server/flux'
-import type { Target } from '../server/query'
+import type { Cell, Target } from '../server/query'
 import { streamSql } from '../server/sql'
 import { stream } from '../server/stream'
 import { Shared } from '../shared'
@@ -7,6 +7,8 @@ import { Table } from './table'
 
 /** More rows than anybody reads. Downloads have all. */
 export const ROWS_MAX = 100_000
+/** How many rows arrive between two reductions. */
+const BATCH_ROWS = 50_000
 /** How often the page shows what has arrived, in milliseconds. */
 const SHOW_MS = 150
 
@@ -17,12 +19,17 @@ export interface Result {
   error?: string
 }
 
+/** Chooses at most `rowsMax` rows that must stay when there are too many. It returns `undefined` if none can be spared. */
+export type Reducer = (tables: Table[], rowsMax: number) => Set<Cell[]> | undefined
+
 export interface Progress {
   state: 'running' | 'done' | 'stopped' | 'failed'
   results: Result[]
   rows: number
   /** Whether there are more rows than shown. */
   isCut: boolean
+  /** Whether a reducer has left out rows. */
+  isReduced: boolean
   tookMs: number
   error?: Error
 }
@@ -34,7 +41,9 @@ export class Run {
   private readonly results: Result[] = []
   private readonly began = performance.now()
   private rows = 0
+  private rowsMax = ROWS_MAX
   private isCut = false
+  private isReduced = false
 
   /** `lookUpText` gives the text that is sent, if that depends on the node's data. */
   constructor(
@@ -50,10 +59,12 @@ export class Run {
     this.leaving.abort()
   }
 
-  async go() {
+  /** Without a reducer, the run ends at the limit on rows. */
+  async go(reducer?: Reducer) {
     try {
       if (this.lookUpText) this.text = await this.lookUpText(this.leaving.signal)
-      await this.read()
+      await this.read(reducer)
+      if (reducer && this.isReduced && !this.isCut) this.reduce(reducer, 0)
       this.progress.value = this.now('done')
     } catch (error) {
       const isStopped = this.leaving.signal.aborted
@@ -64,7 +75,7 @@ export class Run {
     }
   }
 
-  private async read() {
+  private async read(reducer?: Reducer) {
     let shown = this.began
     const { language } = this.target
     const parts = { influxql: stream, sql: streamSql, flux: streamFlux }[language ?? 'influxql']
@@ -73,8 +84,11 @@ export class Run {
       result.error = part.error
       result.messages.push(...(part.messages ?? []).map((message) => message.text))
       for (const series of part.series ?? []) {
-        const room = ROWS_MAX - this.rows
         const values = series.values ?? []
+        const isFull = this.rows + values.length > this.rowsMax
+        if (reducer && isFull) this.reduce(reducer, values.length)
+
+        const room = this.rowsMax - this.rows
         this.isCut ||= values.length > room
         result.table.add({ ...series, values: values.slice(0, room) })
         this.rows += Math.min(values.length, room)
@@ -86,8 +100,24 @@ export class Run {
     }
   }
 
+  /** Makes room for at least `arrivingRows`, unless the reducer can spare too few rows. */
+  private reduce(reducer: Reducer, arrivingRows: number): void {
+    const results = this.results.filter(Boolean)
+    const kept = reducer(
+      results.map(({ table }) => table),
+      ROWS_MAX,
+    )
+    if (!kept || kept.size > ROWS_MAX) return
+
+    for (const result of results) result.table = result.table.withOnly(kept)
+    this.rows = kept.size
+    this.rowsMax = kept.size + Math.max(BATCH_ROWS, arrivingRows)
+    this.isReduced = true
+  }
+
   private now(state: Progress['state']): Progress {
-    const { rows, isCut } = this
-    return { state, results: this.results.filter(Boolean), rows, isCut, tookMs: performance.now() - this.began }
+    const { rows, isCut, isReduced } = this
+    const tookMs = performance.now() - this.began
+    return { state, results: this.results.filter(Boolean), rows, isCut, isReduced, tookMs }
   }
 }

@@ -81,6 +81,17 @@ export class Table {
     }
   }
 
+  /** A table with copies of some rows. A text that was cut from a response would keep all of that in memory. */
+  withOnly(kept: Set<Cell[]>): Table {
+    const table = new Table(this.language)
+    for (const { measurement, tags, places, rows } of this.series()) {
+      const values = rows.filter((row) => kept.has(row))
+      if (values.length > 0)
+        table.add(structuredClone({ name: measurement, tags, columns: [...places.keys()], values }))
+    }
+    return table
+  }
+
   private label({ name, tags }: Owner): string {
     const shown = Object.entries(tags).map(([key, value]) => `${key}=${value}`)
     return [this.names.size > 1 ? name : '', shown.join(', ')].filter(Boolean).join(' ')

@@ -1,19 +1,7 @@
+import { RequestError } from './request-error'
 import { accessRevision, askForCredentials, type Credentials, credentials } from './session'
 
-/** An answer that is an error, or none at all (status 0). */
-export class RequestError extends Error {
-  constructor(
-    readonly status: number,
-    message: string,
-    /** The response, if it is JSON. */
-    readonly body?: unknown,
-  ) {
-    super(message)
-  }
-}
-
-export const hasStatus = (error: unknown, status: number): error is RequestError =>
-  error instanceof RequestError && error.status === status
+export { hasStatus, RequestError } from './request-error'
 
 export interface Call {
   method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
@@ -38,6 +26,8 @@ function authorization({ user, password }: Credentials): string {
   return `Basic ${btoa(String.fromCharCode(...bytes))}`
 }
 
+const noAnswer = (): RequestError => new RequestError(0, `${nodeUrl()} does not answer. Is the node running?`)
+
 async function send(path: string, call: Call, as: Credentials | undefined): Promise<Response> {
   const url = new URL(path, nodeUrl())
   for (const [name, value] of Object.entries(call.parameters ?? {})) {
@@ -53,11 +43,11 @@ async function send(path: string, call: Call, as: Credentials | undefined): Prom
     return await fetch(url, { ...call, headers, credentials: 'omit', cache: 'no-store' })
   } catch (error) {
     if (call.signal?.aborted) throw error
-    throw new RequestError(0, `${nodeUrl()} does not answer. Is the node running?`)
+    throw noAnswer()
   }
 }
 
-/** The text of an error, which the node has as JSON, but for paths that it does not know. */
+/** The text of an error, which the node has as JSON, but for paths that it does not know. Throws if a proxy misses the node. */
 async function reasonOf(response: Response, path: string): Promise<{ reason: string; body?: unknown }> {
   const text = await response.text()
   try {
@@ -68,7 +58,14 @@ async function reasonOf(response: Response, path: string): Promise<{ reason: str
       return { reason: `This server does not have /${path}: it is older than this page, or a proxy hides the path.` }
     // An error in CSV has its plain text in a header.
     const header = response.headers.get('X-Influxdb-Error')
-    return { reason: header || text.trim() || response.statusText || `status ${response.status}` }
+    if (header) return { reason: header }
+
+    const isPage = text.trimStart().startsWith('<')
+    const isNodeAway = [502, 504].includes(response.status) || (response.status === 503 && (isPage || !text))
+    if (isNodeAway) throw noAnswer()
+    if (isPage)
+      return { reason: `A proxy in front of the node has answered with status ${response.status}. Its log says why.` }
+    return { reason: text.trim() || response.statusText || `status ${response.status}` }
   }
 }
 

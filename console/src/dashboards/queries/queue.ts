@@ -1,5 +1,6 @@
 /** The queries of an open dashboard. It runs a few at a time, and only those whose answers somebody can see. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks'
+import { hasStatus } from '../../server/request-error'
 import type { Answer, QueryRequest } from './request'
 
 /** A browser opens six connections to a node, and the rest of the page needs some of them. */
@@ -24,6 +25,12 @@ interface Entry {
 }
 
 const keyOf = (request: QueryRequest): string => JSON.stringify(request)
+
+/** The last result stays while the node is away, for example during a restart. */
+function nextAnswer(previous: Answer | undefined, answer: Answer): Answer {
+  const isAway = hasStatus(answer.error, 0) || hasStatus(answer.error, 503)
+  return isAway && previous && !previous.error ? { ...previous, refreshError: answer.error } : answer
+}
 
 export class QueryQueue {
   private readonly entries = new Map<string, Entry>()
@@ -94,7 +101,7 @@ export class QueryQueue {
   private async start(entry: Entry): Promise<void> {
     entry.needsRun = false
     entry.running = new AbortController()
-    entry.answer = await this.run(entry.request, entry.running.signal)
+    entry.answer = nextAnswer(entry.answer, await this.run(entry.request, entry.running.signal))
     entry.running = undefined
 
     for (const viewer of entry.viewers) viewer.redraw()

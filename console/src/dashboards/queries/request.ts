@@ -2,6 +2,7 @@
 import { type Range, usesRange } from '../../influxql/range'
 import type { Result } from '../../result/run'
 import type { CellQuery } from '../document'
+import type { Reduction } from './reduction'
 import type { Bounds } from './window-period'
 
 /** Everything on which a query's answer depends. */
@@ -10,18 +11,28 @@ export interface QueryRequest extends CellQuery {
   range?: Range
   /** The variables that it uses, by name. */
   values: [string, string][]
+  /** Missing if every row counts. */
+  reduction?: Reduction
 }
 
 export interface Answer {
   results: Result[]
   /** Whether there are more rows than were read. */
   isCut: boolean
+  /** Whether only the rows that the cell draws were kept. */
+  isReduced?: boolean
+  /** When it arrived, in milliseconds since 1970. */
+  receivedAt?: number
   /** The dashboard's range when the query ran, if the query reads that range. */
   span?: Bounds
   error?: Error
+  /** Why the node could not replace this answer with a newer one. */
+  refreshError?: Error
 }
 
-export function requestFor(query: CellQuery, range: Range, values: [string, string][]): QueryRequest {
+export type ReducedQuery = Omit<QueryRequest, 'range' | 'values'>
+
+export function requestFor(query: ReducedQuery, range: Range, values: [string, string][]): QueryRequest {
   // The tokens leave out what stands in a string's `${…}`.
   const followsRange = usesRange(query.query, query.language ?? 'flux') || /timeRangeSt|windowPeriod/.test(query.query)
   return { ...query, range: followsRange ? range : undefined, values }

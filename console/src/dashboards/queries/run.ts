@@ -5,6 +5,7 @@ import { type Range, rangeBounds, usesVariable, withRange } from '../../influxql
 import { Run } from '../../result/run'
 import { isFlux } from '../document'
 import { externOf } from './extern'
+import { reducerFor } from './reduction'
 import { withLiterals } from './references'
 import type { Answer, QueryRequest } from './request'
 
@@ -35,11 +36,12 @@ export async function runQuery(request: QueryRequest, signal: AbortSignal): Prom
     const span = readsRange ? rangeBounds(range, Date.now()) : undefined
     const run = prepare(request, range)
     signal.addEventListener('abort', () => run.stop())
-    await run.go()
+    await run.go(request.reduction && reducerFor(request.reduction))
 
-    const { results, isCut, error } = run.progress.value
+    const { results, isCut, isReduced, error } = run.progress.value
     const refusal = results.find((result) => result.error)?.error
-    return { results, isCut, span, error: refusal === undefined ? error : new Error(refusal) }
+    const receivedAt = Date.now()
+    return { results, isCut, isReduced, receivedAt, span, error: refusal === undefined ? error : new Error(refusal) }
   } catch (error) {
     return { results: [], isCut: false, error: error as Error }
   }

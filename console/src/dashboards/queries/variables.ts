@@ -1,10 +1,10 @@
 /** Works out the choices and the values of a dashboard's variables, each after those that it uses. */
 import type { Range } from '../../influxql/range'
 import { cellText } from '../../result/table'
-import { asList, asRecord, asText, type CellQuery, type Variable } from '../document'
+import { asList, asRecord, asText, type Variable } from '../document'
 import type { AnswerOf } from './queue'
 import { hasParameterV, referencesIn } from './references'
-import { type Answer, type QueryRequest, requestFor } from './request'
+import { type Answer, type QueryRequest, type ReducedQuery, requestFor } from './request'
 
 export interface Choice {
   /** What the list shows, and the address keeps. */
@@ -61,7 +61,7 @@ export class Variables {
   }
 
   /** The request for a query, once all the variables that it uses have values. */
-  request(query: CellQuery): Outcome<QueryRequest> {
+  request(query: ReducedQuery): Outcome<QueryRequest> {
     const references = query.language ? [] : referencesIn(query.query)
     const names = [...new Set(references.map(({ name }) => name))].filter(
       (name) => this.definitionOf(name) || !hasParameterV(query.query),

@@ -49,10 +49,15 @@ function withUnit(number: string, symbol: string, { prefix, suffix }: AxisOption
 }
 
 export function tickLabels(ticks: number[], step: number, options: AxisOptions): string[] {
-  const { unit, symbol } = unitFor(Math.max(...ticks.map(Math.abs)), options.factor)
-  const scaled = ticks.map((tick) => tick / unit)
+  if (!options.factor) return valueLabels(ticks, step).map((label) => withUnit(label, '', options))
 
-  return valueLabels(scaled, step / unit).map((label) => withUnit(label, label === '0' ? '' : symbol, options))
+  // Each tick has its own unit, because 650 is easier to read than 0.65k.
+  return ticks.map((tick) => {
+    const { unit, symbol } = unitFor(Math.abs(tick), options.factor)
+    // A tick that is only one step from zero would get two digits, and 512 needs three.
+    const [label = ''] = valueLabels([tick / unit], step / unit / 10)
+    return withUnit(label, symbol, options)
+  })
 }
 
 export function legendText(value: number, options: AxisOptions): string {

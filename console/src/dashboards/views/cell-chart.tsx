@@ -9,7 +9,7 @@ import { counted, px } from '../../format'
 import type { Lines } from '../../result/lines'
 import { useShared } from '../../shared'
 import { zone as chosenZone, type Zone } from '../../time/zone'
-import { asText, type DashboardCell } from '../document'
+import { asText, type DashboardCell, isFromQueryPage, isStack } from '../document'
 import { type AxisOptions, axisOptions, legendText, tickLabels } from './axis'
 
 /** The height of a row of the legend in dashboards.css. */
@@ -22,7 +22,8 @@ const LEGEND_ENTRY_PX = 70
 /** Room for a date. */
 const TIME_LABEL_PX = 70
 const TIME_AXIS_PX = 22
-const PADDING_PX: uPlot.Padding = [8, 16, 0, 0]
+const RIGHT_PADDING_PX = 16
+const PADDING_PX: uPlot.Padding = [8, RIGHT_PADDING_PX, 0, 0]
 const AXIS_LABEL_PX = 16
 const FEW_LINES = 10
 const BINARY_STEPS = Array.from({ length: 100 }, (_, power) => 2 ** (power - 30))
@@ -52,6 +53,16 @@ function oneLineLabels(ticks: number[], stepMs: number, zone: Zone): string[] {
     const [clock = '', date = clock] = label.split('\n')
     return /^[0:.]+$/.test(clock) ? date : clock
   })
+}
+
+/** Leaves out a label that the edge of the cell would cut off. */
+function fittingTimeLabels(plot: uPlot, ticks: number[], _: number, stepPx: number, stepMs: number): string[] {
+  const end = plot.scales.x?.max ?? Number.POSITIVE_INFINITY
+  const roomPx = (tick = end): number => ((end - tick) / stepMs) * stepPx + RIGHT_PADDING_PX
+
+  return oneLineLabels(ticks, stepMs, chosenZone.value).map((label, index) =>
+    roomPx(ticks[index]) < (CHARACTER_PX * label.length) / 2 ? '' : label,
+  )
 }
 
 /** A legend that is too low for all lines shows the line under the pointer by scrolling to it. */
@@ -85,7 +96,7 @@ function adjust(options: uPlot.Options, cell: DashboardCell, includesZero: boole
       space: TIME_LABEL_PX,
       gap: 2,
       ticks: { ...timeAxis?.ticks, size: 4 },
-      values: (_, ticks, __, ___, step) => oneLineLabels(ticks, step, chosenZone.value),
+      values: fittingTimeLabels,
     },
     {
       ...withLabel(valueAxis, y),
@@ -133,7 +144,7 @@ export function CellChart(props: Props): JSX.Element {
 
     const { cell } = latest.current
     const plotHeight = (): number => element.clientHeight - fitLegend(element, lines.lines)
-    const isStacked = cell.position === 'stacked' || cell.geom === 'stacked'
+    const isStacked = isStack(cell)
     const hasBars = cell.geom === 'bar'
     const valueAxis = axisOptions(cell, 'y')
     const settings: PlotSettings = {
@@ -148,6 +159,7 @@ export function CellChart(props: Props): JSX.Element {
       isStacked,
       hasBars,
       isStepped: asText(cell.geom).startsWith('step'),
+      spansPauses: !isFromQueryPage(cell),
       isShaded: cell.shade === true,
       valueText: (value) => legendText(value, valueAxis),
       onRange: (from, to) => latest.current.onRange?.(from, to),

@@ -1,7 +1,7 @@
 /** Finds the lines of a cell's chart in the answers to its queries. */
 import {
   align,
-  chartOf,
+  byTags,
   columnsOf,
   isNumber,
   isTime,
@@ -9,13 +9,29 @@ import {
   type Line,
   type Lines,
   linesOf,
+  timePlaceOf,
 } from '../../result/lines'
 import type { Result } from '../../result/run'
-import { cellText, type SeriesRows } from '../../result/table'
-import { asText, type DashboardCell } from '../document'
+import { cellText, type SeriesRows, type Table } from '../../result/table'
+import { asText, type DashboardCell, isFromQueryPage } from '../document'
 
 /** InfluxDB takes the first of these if the cell names no column for its time axis. */
 const TIME_COLUMNS = ['_time', '_stop', '_start']
+
+/** The options of a cell that decide which lines its rows give. */
+export interface LineOptions {
+  /** Whether the lines are those of the Query page, and not those of InfluxDB. */
+  isFromQueryPage: boolean
+  xCol: string
+  yCol: string
+}
+
+/** Rows that give one line for each of some columns. */
+export interface LineSource {
+  series: SeriesRows
+  timePlace: number
+  columns: [name: string, place: number][]
+}
 
 interface NamedLine extends Pick<Line, 'times' | 'values'> {
   /** The parts of its name, by what they are. */
@@ -33,23 +49,58 @@ function quantityParts({ measurement: quantity, places, rows }: SeriesRows): [st
   ]
 }
 
-/** The lines of one series: that of the column that the cell names, or that of `_value`, or one for each number. */
-function seriesLines(series: SeriesRows, result: Result, cell: DashboardCell): NamedLine[] {
+export const lineOptionsOf = (cell: DashboardCell): LineOptions => ({
+  isFromQueryPage: isFromQueryPage(cell),
+  xCol: asText(cell.xCol),
+  yCol: asText(cell.yCol),
+})
+
+/** InfluxDB draws the column that the cell names, or else `_value`. Without either, each number gets a line. */
+function templateSources(series: SeriesRows, { xCol, yCol }: LineOptions): LineSource[] {
   const timePlaces = new Map(columnsOf(series, isTime))
-  const timePlace = [asText(cell.xCol), ...TIME_COLUMNS].map((name) => timePlaces.get(name)).find(Number.isInteger)
+  const timePlace = [xCol, ...TIME_COLUMNS].map((name) => timePlaces.get(name)).find(Number.isInteger)
   if (timePlace === undefined) return []
 
-  const all = linesOf(series, timePlace)
-  const named = [asText(cell.yCol), '_value'].find((name) => series.places.has(name))
-  const tags = Object.entries(series.tags).map(([key, value]): [string, string] => [`tag ${key}`, `${key}=${value}`])
+  const named = [yCol, '_value'].find((name) => series.places.has(name))
+  const columns = columnsOf(series, isNumber).filter(([name]) => named === undefined || name === named)
+  return [{ series, timePlace, columns }]
+}
 
-  return all
-    .filter(({ column }) => named === undefined || column === named)
-    .map(({ times, values, column }) => ({
-      times,
-      values,
-      nameParts: new Map([['result', result.name ?? ''], ...quantityParts(series), ...tags, ['column', column]]),
-    }))
+function queryPageSources(whole: SeriesRows, table: Table): LineSource[] {
+  const timePlace = timePlaceOf(whole, table)
+  if (timePlace === undefined) return []
+
+  const parts = byTags(whole, timePlace, table.language !== 'influxql')
+  return parts.map((series) => ({ series, timePlace, columns: columnsOf(series, isNumber) }))
+}
+
+/** The sources of a table's first lines. They give more lines than a chart draws if the table has more. */
+export function lineSources(table: Table, options: LineOptions): LineSource[] {
+  const sources: LineSource[] = []
+  let lineCount = 0
+
+  for (const series of table.series()) {
+    for (const source of options.isFromQueryPage ? queryPageSources(series, table) : templateSources(series, options)) {
+      if (source.columns.length > 0) sources.push(source)
+      lineCount += source.columns.length
+      if (lineCount > LINES_MAX) return sources
+    }
+  }
+  return sources
+}
+
+/** A value such as 0 or true says nothing without its key. */
+const tagText = (key: string, value: string): string =>
+  /^([-\d.]*|true|false)$/.test(value) ? `${key}=${value}` : value
+
+function namedLines({ series, timePlace, columns }: LineSource, result: Result): NamedLine[] {
+  const tags = Object.entries(series.tags).map(([key, value]): [string, string] => [`tag ${key}`, tagText(key, value)])
+
+  return linesOf({ ...series, places: new Map(columns) }, timePlace).map(({ times, values, column }) => ({
+    times,
+    values,
+    nameParts: new Map([['result', result.name ?? ''], ...quantityParts(series), ...tags, ['column', column]]),
+  }))
 }
 
 /** Each name has only the parts that tell its line apart from others. Equal names are numbered. */
@@ -67,7 +118,11 @@ function labelsOf(lines: NamedLine[]): string[] {
   })
 }
 
-function combined(found: NamedLine[], earlier: Pick<Lines, 'isCut' | 'mergedCount'>[] = []): Lines | undefined {
+/** The lines of a chart; `undefined` if no series has both times and numbers. */
+export function cellLines(results: Result[], options: LineOptions): Lines | undefined {
+  const found = results.flatMap((result) =>
+    lineSources(result.table, options).flatMap((source) => namedLines(source, result)),
+  )
   const drawn = found.slice(0, LINES_MAX)
   if (drawn.length === 0) return undefined
 
@@ -76,32 +131,9 @@ function combined(found: NamedLine[], earlier: Pick<Lines, 'isCut' | 'mergedCoun
   return {
     times,
     lines: values.map((values, index) => ({ label: labels[index] ?? '', quantity: '', values })),
-    mergedCount: earlier.reduce((sum, lines) => sum + lines.mergedCount, mergedCount),
-    isCut: values.length < found.length || earlier.some(({ isCut }) => isCut),
+    mergedCount,
+    isCut: values.length < found.length,
   }
-}
-
-/** The lines as InfluxDB draws them; `undefined` if no series has both times and numbers. */
-export function templateLines(results: Result[], cell: DashboardCell): Lines | undefined {
-  const found: NamedLine[] = []
-  for (const result of results) {
-    for (const series of result.table.series()) {
-      if (found.length > LINES_MAX) break
-      found.push(...seriesLines(series, result, cell))
-    }
-  }
-
-  return combined(found)
-}
-
-/** The lines as the Query page draws them. */
-export function queryPageLines(results: Result[]): Lines | undefined {
-  const charts = results.flatMap(({ table }) => chartOf(table, true) ?? [])
-  const found = charts.flatMap(({ times, lines }) =>
-    lines.map(({ label, values }) => ({ times, values, nameParts: new Map([['quantity', label]]) })),
-  )
-
-  return combined(found, charts)
 }
 
 /** Whether the cell's horizontal axis is a column of numbers, which the console's chart cannot draw. */

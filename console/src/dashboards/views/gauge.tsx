@@ -1,11 +1,14 @@
 import type { JSX } from 'preact'
 import { legendValue } from '../../chart/labels'
 import type { DashboardCell } from '../document'
-import { reachedThreshold, thresholdsOf, valueText } from './numbers'
+import { reachedThreshold, type Threshold, thresholdsOf, valueText } from './numbers'
 
 const DEFAULT_LIMITS = { min: 0, max: 100 }
 /** The size of the value's text, and how many characters fit at that size. */
 const TEXT = { size: 26, fittingLength: 8 }
+
+/** How many parts of the scale have a colour of their own if it is blended. */
+const BLEND_STEPS = 32
 
 /** A part of the half circle, in shares of its length. */
 function Arc(props: { from: number; to: number; radius: number; width: number; colour: string }): JSX.Element {
@@ -21,12 +24,27 @@ function Arc(props: { from: number; to: number; radius: number; width: number; c
   )
 }
 
+/** The parts of the scale. As in InfluxDB, a gauge without thresholds blends the colours of its limits. */
+function zonesOf(cell: DashboardCell): Threshold[] {
+  const zones = thresholdsOf(cell, 'min', 'threshold')
+  const [min] = thresholdsOf(cell, 'min')
+  const [max] = thresholdsOf(cell, 'max')
+  if (!min || !max || zones.length > 1) return zones
+
+  return Array.from({ length: BLEND_STEPS }, (_, step) => ({
+    ...min,
+    value: min.value + (step / BLEND_STEPS) * (max.value - min.value),
+    colour: `color-mix(in oklab, ${min.colour}, ${max.colour} ${(100 * step) / (BLEND_STEPS - 1)}%)`,
+    isBase: step === 0,
+  }))
+}
+
 export function Gauge({ value, cell }: { value: number | bigint; cell: DashboardCell }): JSX.Element {
   const min = thresholdsOf(cell, 'min')[0]?.value ?? DEFAULT_LIMITS.min
   const max = thresholdsOf(cell, 'max')[0]?.value ?? DEFAULT_LIMITS.max
   const share = (point: number): number => Math.min(Math.max((point - min) / (max - min) || 0, 0), 1)
 
-  const zones = thresholdsOf(cell, 'min', 'threshold')
+  const zones = zonesOf(cell)
   const colour = (reachedThreshold(value, zones) ?? zones[0])?.colour ?? 'var(--accent)'
   const text = valueText(value, cell)
 

@@ -4,45 +4,65 @@ import { columnsOf, isNumber, isTime, timePlaceOf } from '../../result/lines'
 import type { SeriesRows, Table } from '../../result/table'
 import type { Cell } from '../../server/query'
 
-/** The places of the columns that may have the value, the best one first. */
-function valuePlaces(series: SeriesRows, { language }: Table): number[] {
-  const named = series.places.get('_value')
-  if (named !== undefined) return [named]
-
-  const numbers = columnsOf(series, isNumber)
-  const others = columnsOf(series, (cell) => cell !== undefined && !isTime(cell))
-  const isKey = (name: string): boolean => name in series.tags || (language === 'flux' && name.startsWith('_'))
-  return (numbers.length > 0 ? numbers : others.filter(([name]) => !isKey(name))).map(([, place]) => place)
+/** A value, and the row that has it. */
+interface Found {
+  value: Cell
+  row: Cell[]
 }
 
+/** The places of the columns that may have the value, the best one first. */
+function valuePlaces(series: SeriesRows, table: Table): number[] {
+  const named = series.places.get('_value')
+  if (named !== undefined) return [named]
+  if (series.places.size === 1) return [0]
+
+  const numbers = columnsOf(series, isNumber)
+  if (numbers.length > 0) return numbers.map(([, place]) => place)
+
+  const timePlace = timePlaceOf(series, table)
+  const isKey = (name: string): boolean => name in series.tags || (table.language === 'flux' && name.startsWith('_'))
+  return [...series.places].filter(([name, place]) => !isKey(name) && place !== timePlace).map(([, place]) => place)
+}
+
+/** A time, whose nanoseconds are read only if its milliseconds are those of another. */
+interface Time {
+  text: string
+  ms: number
+}
+
+const isLater = (time: Time, other: Time): boolean =>
+  time.ms === other.ms
+    ? time.text !== other.text && nanosecondsOf(time.text) > nanosecondsOf(other.text)
+    : time.ms > other.ms
+
 /**
- * The newest value of all tables. A value without a time has that of its window's end, as in InfluxDB, and of
- * several such values the last one counts.
+ * The newest value of all tables. As in InfluxDB, a value without a time has that of its window's end, and of values
+ * with the same time the first one counts. If none has any time, the last one counts.
  */
-export function newestValue(tables: Table[]): Cell | undefined {
-  let newest: { value: Cell; time: bigint } | undefined
-  let last: Cell | undefined
+export function findNewest(tables: Table[]): Found | undefined {
+  let newest: (Found & { time: Time }) | undefined
+  let last: Found | undefined
 
   for (const table of tables) {
     for (const series of table.series()) {
       const places = valuePlaces(series, table)
-      const timePlace = timePlaceOf(series, table)
-      const stopPlace = series.places.get('_stop') ?? -1
+      const timePlace = timePlaceOf(series, table) ?? series.places.get('_stop') ?? -1
 
       for (const row of series.rows) {
         const value = places.map((place) => row[place] ?? null).find((cell) => cell !== null && !Number.isNaN(cell))
         if (value === undefined) continue
 
-        last = value
-        const timeText = row[timePlace ?? stopPlace]
-        const time = isTime(timeText) ? nanosecondsOf(timeText as string) : undefined
-        if (time === undefined) continue
+        last = { value, row }
+        if (!isTime(row[timePlace])) continue
 
-        const winsTie = timePlace === undefined && time === newest?.time
-        if (!newest || time > newest.time || winsTie) newest = { value, time }
+        const text = row[timePlace] as string
+        const time = { text, ms: Date.parse(text) }
+        if (!newest || isLater(time, newest.time)) newest = { ...last, time }
       }
     }
   }
 
-  return newest ? newest.value : last
+  return newest ?? last
 }
+
+export const newestValue = (tables: Table[]): Cell | undefined => findNewest(tables)?.value

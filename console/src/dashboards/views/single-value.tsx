@@ -1,5 +1,7 @@
 import type { CSSProperties, JSX } from 'preact'
 import type { Cell } from '../../server/query'
+import { useShared } from '../../shared'
+import { zone as chosenZone, timeInZone } from '../../time/zone'
 import type { DashboardCell } from '../document'
 import { reachedThreshold, type Threshold, thresholdsOf, valueText } from './numbers'
 
@@ -12,7 +14,8 @@ export function coloured(threshold: Threshold | undefined, className = ''): { cl
 }
 
 export function SingleValue({ value, cell }: { value: Cell; cell: DashboardCell }): JSX.Element {
-  const text = valueText(value, cell)
+  const zone = useShared(chosenZone)
+  const text = valueText(typeof value === 'string' ? timeInZone(value, zone) : value, cell)
   const threshold = reachedThreshold(value, thresholdsOf(cell, 'text', 'background'))
 
   return (

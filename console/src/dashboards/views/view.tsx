@@ -9,10 +9,10 @@ import { barsOf } from '../../result/bars'
 import { isNumber } from '../../result/lines'
 import { type Result, ROWS_MAX } from '../../result/run'
 import type { Table } from '../../result/table'
-import { asText, type DashboardCell, kindOf, queriesOf } from '../document'
+import { asText, type DashboardCell, isChart, isFromQueryPage, isSingleValue, isStack, kindOf } from '../document'
 import type { Answer } from '../queries/request'
 import { CellChart } from './cell-chart'
-import { hasNumericX, queryPageLines, templateLines } from './cell-lines'
+import { cellLines, hasNumericX, lineOptionsOf } from './cell-lines'
 import { Gauge } from './gauge'
 import { newestValue } from './newest-value'
 import { Note } from './note'
@@ -30,6 +30,7 @@ interface DataProps extends ViewProps {
   results: Result[]
   tables: Table[]
   isCut: boolean
+  isReduced: boolean
 }
 
 export function Message({ isError, children }: { isError?: boolean; children: ComponentChildren }): JSX.Element {
@@ -42,7 +43,7 @@ export function Message({ isError, children }: { isError?: boolean; children: Co
   )
 }
 
-function Remark({ texts }: { texts: (string | false)[] }): JSX.Element | null {
+export function Remark({ texts }: { texts: (string | false)[] }): JSX.Element | null {
   const text = texts.filter(Boolean).join(' ')
   return text ? (
     <p class="note cell-remark" title={text}>
@@ -58,11 +59,11 @@ function Empty({ cell }: { cell: DashboardCell }): JSX.Element {
   return note ? <Note text={note} /> : <Message>No data</Message>
 }
 
-function Rows({ cell, tables, isCut }: DataProps): JSX.Element {
+function Rows({ cell, tables, isCut, isReduced }: DataProps): JSX.Element {
   return (
     <>
       <TableView tables={tables} cell={cell} />
-      <Remark texts={[isCut && CUT_REMARK]} />
+      <Remark texts={[isCut && CUT_REMARK, isReduced && 'Only the rows that the cell needs were kept.']} />
     </>
   )
 }
@@ -83,35 +84,27 @@ function Undrawn({ reason, ...props }: DataProps & { reason: string }): JSX.Elem
 }
 
 function Value(props: DataProps): JSX.Element {
-  const { cell, tables, isCut } = props
+  const { cell, tables } = props
   const value = useMemo(() => newestValue(tables), [tables])
 
-  if (isCut) {
-    return (
-      <Message isError>
-        The query has more than {count(ROWS_MAX)} rows, so the newest value is not known. Choose a shorter time range.
-      </Message>
-    )
-  }
   if (value === undefined) return <Empty cell={cell} />
   if (kindOf(cell) !== 'Gauge') return <SingleValue value={value} cell={cell} />
   return isNumber(value) ? <Gauge value={value} cell={cell} /> : <Undrawn {...props} reason="A gauge needs a number." />
 }
 
 function Chart(props: DataProps): JSX.Element {
-  const { cell, answers, results, tables, isCut, isNear, onRange, onReset } = props
-  const isFromQueryPage = queriesOf(cell).some(({ language }) => language)
+  const { cell, answers, results, tables, isCut, isReduced, isNear, onRange, onReset } = props
   const span = answers.find((answer) => answer.span)?.span
 
   const { found, drawable, bars } = useMemo(() => {
-    const found = isFromQueryPage ? queryPageLines(results) : templateLines(results, cell)
-    const mayBeRanking = isFromQueryPage && tables.length === 1 && cell.ranking === true
+    const found = cellLines(results, lineOptionsOf(cell))
+    const mayBeRanking = isFromQueryPage(cell) && !isReduced && tables.length === 1 && cell.ranking === true
     return {
       found,
       drawable: found && { times: found.times, lines: found.lines.filter(isDrawable) },
       bars: mayBeRanking && tables[0] ? barsOf(tables[0], false) : undefined,
     }
-  }, [results, cell.xCol, cell.yCol, cell.ranking, isFromQueryPage])
+  }, [results, cell.xCol, cell.yCol, cell.ranking, isFromQueryPage(cell)])
 
   if (bars) return <BarChart bars={bars} />
   if (hasNumericX(results, cell)) return <Undrawn {...props} reason="Only charts over time are drawn." />
@@ -128,6 +121,7 @@ function Chart(props: DataProps): JSX.Element {
       <Remark
         texts={[
           isCut && CUT_REMARK,
+          isReduced && isStack(cell) && 'The stack has too many points, so it may lack short peaks.',
           found.isCut && `Only the first ${counted(found.lines.length, 'line')} are drawn.`,
           undrawnCount > 0 && `The chart omits ${counted(undrawnCount, 'line')} with values too large or too small.`,
           found.mergedCount > 0 &&
@@ -142,16 +136,17 @@ export function View(props: ViewProps): JSX.Element {
   const { cell, answers } = props
   const results = useMemo(() => answers.flatMap((answer) => answer.results), [answers])
   const tables = useMemo(() => results.map(({ table }) => table), [results])
-  const data = { ...props, results, tables, isCut: answers.some(({ isCut }) => isCut) }
+  const isCut = answers.some((answer) => answer.isCut)
+  const isReduced = answers.some((answer) => answer.isReduced)
+  const data = { ...props, results, tables, isCut, isReduced }
 
   const error = answers.find((answer) => answer.error)?.error
   if (error) return <Message isError>{error.message}</Message>
   if (answers.length === 0) return <Message>This cell has no query.</Message>
 
-  const kind = kindOf(cell)
   if (tables.every(({ size }) => size === 0)) return <Empty cell={cell} />
-  if (kind === 'Xy' || kind === 'Single_Stat_Plus_Line') return <Chart {...data} />
-  if (kind === 'Single_Stat' || kind === 'Gauge') return <Value {...data} />
-  if (kind === 'Table') return <Rows {...data} />
+  if (isChart(cell)) return <Chart {...data} />
+  if (isSingleValue(cell)) return <Value {...data} />
+  if (kindOf(cell) === 'Table') return <Rows {...data} />
   return <Undrawn {...data} reason={`Cells of the kind “${asText(cell.kind)}” are not drawn.`} />
 }

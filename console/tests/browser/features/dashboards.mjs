@@ -1,5 +1,5 @@
 // What the cells of a dashboard show, and which queries the page sends for them.
-import { deepEqual, equal, ok } from 'node:assert/strict'
+import { deepEqual, equal, match, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, queryRows, quote } from '../admin.mjs'
 import { go } from '../browser.mjs'
@@ -63,7 +63,7 @@ export function dashboard_draws_each_kind_of_cell_or_says_why_not_and_writes_not
       now: '20.23 °C',
       dial: '20.2',
       both: 'ca. 20',
-      bars: 'room=b',
+      bars: /^b$/,
       heat: '“Heatmap” are not drawn',
       writes: 'read-only',
       undefined: '“machine” is not defined',
@@ -131,6 +131,35 @@ export function dashboard_keeps_its_variables_and_a_dragged_range_in_the_address
     await button(page, 'Menu of flow').click()
     await page.getByRole('link', { name: 'Open in Query' }).click()
     await eventually(async () => (await tableRows(page)).map((row) => row.includes('102')), [true])
+  })
+}
+
+export function cells_read_more_rows_than_a_table_and_stay_while_a_proxy_misses_the_node(browser, node) {
+  const now = Date.now()
+  const lines = Array.from(
+    { length: 101_000 },
+    (_, at) => `m,room=${at > 100_500 ? 'loft' : 'hall'} v=${at} ${nanoseconds(now - 200_000 + at)}`,
+  )
+  const values = reading('m', '|> keep(columns: ["_time", "_value", "room"])')
+  const limits = [
+    { type: 'min', hex: '#00ff00' },
+    { type: 'max', hex: '#ff0000', value: 101_000 },
+  ]
+  const charts = inRows([cellWith('Gauge', 'dial', values, { colors: limits }), cellWith('Xy', 'chart', values)], 3)
+
+  return withOpenDashboard(browser, node, lines, { charts }, async (page, open) => {
+    await open()
+    await cellOf(page, 'dial').getByText('100,999').waitFor({ timeout: 60_000 })
+    await cellOf(page, 'chart').getByText('loft').waitFor({ timeout: 60_000 })
+    match(await cellOf(page, 'dial').locator('path').last().getAttribute('style'), /(#ff0000|rgb\(255, 0, 0\)) 100%/)
+
+    const badGateway = { status: 502, contentType: 'text/html', body: '<html><h1>502 Bad Gateway</h1></html>' }
+    await page.route('**/api/v2/query?*', (route) => route.fulfill(badGateway))
+    await button(page, 'Refresh now').click()
+    await cellOf(page, 'dial')
+      .getByText(/^Old result .* does not answer/)
+      .waitFor()
+    await cellOf(page, 'dial').getByText('100,999').waitFor()
   })
 }
 
