@@ -1,12 +1,13 @@
 import { deepEqual, equal } from 'node:assert/strict'
 import { test } from 'node:test'
-import { stacked } from '../src/chart/layout'
+import { segments, stacked } from '../src/chart/layout'
 import { type DashboardCell, queriesOf } from '../src/dashboards/document'
 import { axisOptions, legendText, tickLabels } from '../src/dashboards/views/axis'
 import { cellLines, lineOptionsOf } from '../src/dashboards/views/cell-lines'
 import { cellTable } from '../src/dashboards/views/cell-table'
 import { newestValue } from '../src/dashboards/views/newest-value'
 import { reachedThreshold, thresholdsOf, valueText } from '../src/dashboards/views/numbers'
+import { readingsAt } from '../src/dashboards/views/readings'
 import type { Result } from '../src/result/run'
 import { Table } from '../src/result/table'
 import type { Series } from '../src/server/query'
@@ -190,6 +191,25 @@ test('a chart takes the columns that its cell names, and names its lines by what
 
   const many = templateLines([resultOf(...Array.from({ length: 51 }, (_, host) => series(String(host), 0)))], {})
   deepEqual([many?.lines.length, many?.isCut, many?.lines[0]?.values], [50, true, [5]])
+})
+
+test('the pointer reads the nearest point of each line that is drawn there, and the lasting value of a step', () => {
+  const times = Float64Array.of(0, 10, 20, 100)
+  const lines = [
+    [1, undefined, 2, 3],
+    [undefined, 5, undefined, 6],
+    [7, 8, undefined, undefined],
+  ].map((values) => ({ values, parts: segments(times, values, true) }))
+  const read = (time: number, isStepped: boolean) => {
+    const readings = readingsAt(times, lines, time, isStepped)
+    const values = readings?.points.map(
+      ({ line, point, isExact }) => `${isExact ? '' : '~'}${lines[line]?.values[point]}`,
+    )
+    return `${readings?.time}: ${values}`
+  }
+
+  deepEqual([read(22, false), read(90, false), read(-5, false)], ['20: 2,~5', '100: 3,6', '0: 1,7'])
+  deepEqual([read(90, true), read(500, true)], ['90: 2,5', '100: 3,6'])
 })
 
 test('a stack adds up the lines that are switched on', () => {

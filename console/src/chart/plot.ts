@@ -1,6 +1,6 @@
 /** Draws one chart with uPlot. */
 import uPlot from 'uplot'
-import type { Lines } from '../result/lines'
+import type { Lines, Value } from '../result/lines'
 import { wallClock, type Zone, zoneName } from '../time/zone'
 import { barPaths } from './bar-paths'
 import { legendValue, timeLabels, valueLabels } from './labels'
@@ -36,7 +36,7 @@ export interface PlotSettings extends TimeAxis {
   isShaded?: boolean
   /** Whether each line lies on top of the lines after it. */
   isStacked?: boolean
-  /** How the legend shows a value. */
+  /** How a value is shown under the pointer. */
   valueText?(value: number): string
   /** Changes the options before the chart is drawn. */
   adjust?(options: uPlot.Options): void
@@ -59,6 +59,13 @@ const SHADE_OPACITY = 0.14
 export const lineColour = (rank: number, isDark: boolean, opacity = 1): string =>
   `oklch(${isDark ? 0.76 : 0.56} 0.15 ${HUES[rank % HUES.length]} / ${opacity})`
 
+/** A stack is coloured from its bottom, so that a line has the same colour as it has without the stack. */
+export const rankOf = ({ isStacked, lines }: PlotSettings, index: number): number =>
+  isStacked ? lines.length - 1 - index : index
+
+export const lineParts = ({ times, isStepped, spansPauses }: PlotSettings, values: Value[]): Segment[] =>
+  segments(times, values, isStepped || spansPauses)
+
 function lineSeries(
   settings: PlotSettings,
   { label, values }: PlotSettings['lines'][number],
@@ -66,12 +73,11 @@ function lineSeries(
   sharedCharacters: number,
 ): uPlot.Series {
   const { times, isDark, hiddenLines, isStepped, hasBars, isShaded, isStacked, valueText = legendValue } = settings
-  const parts = segments(times, values, isStepped || settings.spansPauses)
+  const parts = lineParts(settings, values)
   const x = (plot: uPlot, point: number): number => plot.valToPos(times[point] ?? 0, 'x', true)
   const isShort = (plot: uPlot, [first, last]: Segment): boolean =>
     x(plot, last) - x(plot, first) < MIN_SEGMENT_PX * devicePixelRatio
-  // A stack is coloured from its bottom, so that a line has the same colour as it has without the stack.
-  const rank = isStacked ? settings.lines.length - 1 - index : index
+  const rank = rankOf(settings, index)
   const colour = (opacity: number): string => lineColour(rank, isDark, opacity)
   const stroke = colour(1)
   const common: uPlot.Series = {

@@ -1,6 +1,6 @@
 /** The console's chart, fitted into a cell and set up by the cell's options. */
 import type { JSX } from 'preact'
-import { useLayoutEffect, useMemo, useRef } from 'preact/hooks'
+import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type uPlot from 'uplot'
 import { useMedia } from '../../chart/charts'
 import { timeLabels } from '../../chart/labels'
@@ -11,14 +11,15 @@ import { useShared } from '../../shared'
 import { zone as chosenZone, type Zone } from '../../time/zone'
 import { asText, type DashboardCell, isFromQueryPage, isStack } from '../document'
 import { type AxisOptions, axisOptions, legendText, tickLabels } from './axis'
+import { type DrawnPlot, Tooltip } from './tooltip'
 
 /** The height of a row of the legend in dashboards.css. */
 const LEGEND_ROW_PX = 22
 /** A legend gets a row for each time that the chart is this high, up to the maximum. */
 const HEIGHT_PER_LEGEND_ROW_PX = 100
 const LEGEND_ROWS_MAX = 3
-/** Room for an entry's marker and value. */
-const LEGEND_ENTRY_PX = 70
+/** Room for an entry's marker. */
+const LEGEND_ENTRY_PX = 30
 /** Room for a date. */
 const TIME_LABEL_PX = 70
 const TIME_AXIS_PX = 22
@@ -65,25 +66,6 @@ function fittingTimeLabels(plot: uPlot, ticks: number[], _: number, stepPx: numb
   )
 }
 
-/** A legend that is too low for all lines shows the line under the pointer by scrolling to it. */
-function revealInLegend(plot: uPlot, index: number | null, { show }: uPlot.Series): void {
-  const legend = plot.root.querySelector<HTMLElement>('.u-legend')
-  if (!legend || index === null || show !== undefined || legend.matches(':hover')) return
-
-  legend.scrollTop = legend.querySelectorAll<HTMLElement>('.u-series')[index]?.offsetTop ?? 0
-}
-
-/**
- * The pointer moves the cursor of every chart. With many lines, each with its dot and its value in the legend, the page
- * would lag behind. Such a chart marks only one line, and shows values only while it is under the pointer.
- */
-function lightenCursor(options: uPlot.Options): void {
-  const dataIdx = (plot: uPlot, _: number, closest: number): number | null =>
-    plot.over.matches(':hover') ? closest : null
-
-  options.cursor = { ...options.cursor, points: { one: true }, dataIdx }
-}
-
 function adjust(options: uPlot.Options, cell: DashboardCell, includesZero: boolean, isNear: () => boolean): void {
   const x = axisOptions(cell, 'x')
   const y = axisOptions(cell, 'y')
@@ -113,8 +95,9 @@ function adjust(options: uPlot.Options, cell: DashboardCell, includesZero: boole
   // Only the cursor is shared. A selection would otherwise set the range once for each chart.
   const filters = { pub: (type: string, plot: uPlot) => type === 'mousemove' && !plot.select.width, sub: isNear }
   options.cursor = { ...options.cursor, y: false, sync: { key: 'dashboard', filters } }
-  if (options.series.length > FEW_LINES + 1) lightenCursor(options)
-  options.hooks?.setSeries?.push(revealInLegend)
+  // The pointer moves the cursor of every chart. With a dot on each of many lines, the page would lag behind.
+  if (options.series.length > FEW_LINES + 1) options.cursor.points = { one: true }
+  options.legend = { live: false }
 }
 
 /** Gives the legend the rows that its names are likely to need, as far as there is room. Returns its height. */
@@ -133,6 +116,7 @@ export function CellChart(props: Props): JSX.Element {
   const latest = useRef(props)
   latest.current = props
 
+  const [drawn, setDrawn] = useState<DrawnPlot>()
   const hiddenLines = useMemo(() => new Set<string>(), [])
   const isDark = useMedia('(prefers-color-scheme: dark)')
   const zone = useShared(chosenZone)
@@ -167,6 +151,8 @@ export function CellChart(props: Props): JSX.Element {
     }
 
     const plot = drawPlot(element, settings)
+    // The plot has its scales only after its first drawing.
+    plot.hooks.ready = [() => setDrawn({ plot, settings })]
     const observer = new ResizeObserver(() => {
       const size = { width: element.clientWidth, height: plotHeight() }
       if (size.width !== plot.width || size.height !== plot.height) plot.setSize(size)
@@ -180,5 +166,10 @@ export function CellChart(props: Props): JSX.Element {
   }, [lines, span, zone, isDark, optionsKey])
 
   const label = `${counted(lines.lines.length, 'line')} over time. Open the cell in Query for the values.`
-  return <div ref={container} class="cell-chart" role="img" aria-label={label} onDblClick={onReset} />
+  return (
+    <>
+      <div ref={container} class="cell-chart" role="img" aria-label={label} onDblClick={onReset} />
+      <Tooltip chart={container} drawn={drawn} />
+    </>
+  )
 }

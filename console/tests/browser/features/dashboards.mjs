@@ -10,7 +10,7 @@ import { HOSTILE } from '../node.mjs'
 const ago = (seconds) => nanoseconds(Date.now() - 1000 * seconds)
 
 /** Writes the points, stores the dashboard, and opens it. */
-const withOpenDashboard = (browser, node, lines, dashboard, test) =>
+const withOpenDashboard = (browser, node, lines, dashboard, test, options) =>
   withDashboards(node, () =>
     withExplorer(
       browser,
@@ -21,6 +21,7 @@ const withOpenDashboard = (browser, node, lines, dashboard, test) =>
         const open = () => go(page, 'dashboards', { id })
         await test(page, open)
       },
+      options,
     ),
   )
 
@@ -161,6 +162,38 @@ export function cells_read_more_rows_than_a_table_and_stay_while_a_proxy_misses_
       .waitFor()
     await cellOf(page, 'dial').getByText('100,999').waitFor()
   })
+}
+
+export function tooltip_has_the_nearest_line_first_stays_on_the_screen_and_outlives_a_refresh(browser, node) {
+  const times = [3500, 1800, 1].map(ago)
+  const points = (room, value) => times.map((time) => `m,room=${room} v=${value} ${time}`)
+  const charts = [cellWith('Xy', 'chart', reading('m'), { xPos: 10, width: 2, height: 3 })]
+
+  const test = async (page, open) => {
+    await open()
+    const tooltip = page.getByRole('tooltip')
+    const rows = () => tooltip.locator('p:has(b)').allTextContents()
+    await cellOf(page, 'chart').getByText('loft').waitFor()
+    const { x, y, width, height } = await cellOf(page, 'chart').locator('.u-over').boundingBox()
+
+    await page.mouse.move(x + width / 2, y + 2)
+    await eventually(rows, ['loft22', 'hall11'])
+    const box = await tooltip.boundingBox()
+    ok(box.x + box.width <= page.viewportSize().width)
+
+    await write(node, points('shed', 15))
+    await button(page, 'Refresh now').press('Enter')
+    await eventually(rows, ['loft22', 'shed15', 'hall11'])
+    await page.mouse.move(0, 0)
+    await tooltip.waitFor({ state: 'detached' })
+
+    await page.touchscreen.tap(x + width / 2, y + 0.7 * height)
+    await eventually(async () => (await rows()).at(-1), 'loft22')
+    await page.getByRole('heading', { name: 'chart' }).tap()
+    await tooltip.waitFor({ state: 'detached' })
+  }
+  const lines = [...points('hall', 11), ...points('loft', 22)]
+  return withOpenDashboard(browser, node, lines, { charts }, test, { hasTouch: true })
 }
 
 export function long_dashboard_loads_four_near_cells_at_once_and_cancels_them_for_a_new_range(browser, node) {
