@@ -5,7 +5,7 @@ import { QueryQueue } from '../src/dashboards/queries/queue'
 import { referencesIn, withLiterals } from '../src/dashboards/queries/references'
 import type { Answer, QueryRequest } from '../src/dashboards/queries/request'
 import { Variables } from '../src/dashboards/queries/variables'
-import { windowPeriodMs } from '../src/dashboards/queries/window-period'
+import { windowPeriodMs } from '../src/flux/window-period'
 import { Table } from '../src/result/table'
 
 const HOUR_MS = 3_600_000
@@ -72,6 +72,29 @@ test('a variable takes the chosen label, then the selected one, then the first, 
   deepEqual(valuesFor({}), [['pump', 'p2']])
   deepEqual(valuesFor({ pump: 'p1' }), [['pump', 'p1']])
   deepEqual(valuesFor({ pump: 'p1', site: 'Valley' }), [['pump', 'p3']])
+})
+
+test('a bucket is the selected one, also by its database, or else the first for which other variables have values', () => {
+  const answerOf = ({ query, values }: QueryRequest) => {
+    if (query === 'buckets()') return answerWith('_tasks', 'home', 'telegraf/a', 'telegraf/autogen', 'zoo')
+    return ['telegraf/autogen', 'zoo'].includes(values[0]?.[1] ?? '') ? answerWith('pi') : answerWith()
+  }
+  const bucketFor = (selected: string[], hostQuery = 'hosts(bucket: v.bucket)') => {
+    const definitions = [
+      { name: 'bucket', type: 'query', query: 'buckets()', selected },
+      { name: 'host', type: 'query', query: hostQuery },
+    ]
+    const variables = new Variables(definitions, new Map(), { last: '1h' }, answerOf)
+    variables.request({ query: 'f(a: v.host, b: v.bucket)', language: 'flux' })
+    const outcome = variables.resolved.get('bucket')
+    return outcome && 'ready' in outcome ? [outcome.ready.chosen.label, outcome.ready.missingLabel] : outcome
+  }
+
+  deepEqual(bucketFor([]), ['telegraf/autogen', undefined])
+  deepEqual(bucketFor([], 'hosts()'), ['home', undefined])
+  deepEqual(bucketFor(['home']), ['home', undefined])
+  deepEqual(bucketFor(['telegraf']), ['telegraf/autogen', undefined])
+  deepEqual(bucketFor(['gone']), ['telegraf/autogen', 'gone'])
 })
 
 test('a variable that is undefined, empty or part of a circle fails by its name', () => {

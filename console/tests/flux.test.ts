@@ -80,7 +80,7 @@ test('the range replaces its variables, but not text or a v of the script', (con
   context.mock.method(Date, 'now', () => 7_200_000)
   const script = 'f(a: v.timeRangeStart, b: v.timeRangeStop, c: r["a"] / v.windowPeriod)'
   equal(withRange(script, { last: '1h' }, 'flux'), 'f(a: 1970-01-01T01:00:00.000Z, b: now(), c: r["a"] / 15s)')
-  const times = 'f(a: 1970-01-01T00:00:00.000Z, b: 1970-01-01T00:05:00.000Z, c: r["a"] / 1s)'
+  const times = 'f(a: 1970-01-01T00:00:00.000Z, b: 1970-01-01T00:05:00.000Z, c: r["a"] / 15s)'
   equal(withRange(script, { from: 0, to: 300_000 }, 'flux'), times)
   for (const text of [
     '"v.windowPeriod" =~ /v.windowPeriod/ // v.windowPeriod',
@@ -90,6 +90,21 @@ test('the range replaces its variables, but not text or a v of the script', (con
     equal(withRange(text, { last: '1h' }, 'flux'), text)
     equal(usesRange(text, 'flux'), false)
   }
+})
+
+test('the window on the Query page is that of a dashboard, which follows the range that the script reads', () => {
+  const windowOf = (start: string, last: string) =>
+    withRange(`range(start: ${start}) |> f(every: v.windowPeriod)`, { last }, 'flux').split('every: ')[1]
+
+  deepEqual(
+    [
+      windowOf('v.timeRangeStart', '1h'),
+      windowOf('v.timeRangeStart', '24h'),
+      windowOf('-7d', '1h'),
+      windowOf('-9s', '1h'),
+    ],
+    ['10s)', '4m)', '30m)', '25ms)'],
+  )
 })
 
 test('an error is marked where it stands in the editor', () => {

@@ -1,6 +1,11 @@
-/** What the address of a dashboard's page says: the time range, the refresh and the choices of the variables. */
+/**
+ * What the address of a dashboard's page says: the time range, the refresh and the choices of the variables. The browser
+ * remembers them for the next visit.
+ */
+import { useLayoutEffect, useMemo } from 'preact/hooks'
 import { DEFAULT_RANGE } from '../explorer/query-spec'
 import { type Range, rangeOf, rangeText } from '../influxql/range'
+import { readPreference, writePreference } from '../preferences'
 import { link, route, setRoute } from '../route'
 import { withLiterals } from './queries/references'
 import type { QueryRequest } from './queries/request'
@@ -8,6 +13,8 @@ import type { QueryRequest } from './queries/request'
 type Parameters = Record<string, string>
 
 const VARIABLE_PREFIX = 'v.'
+/** Marks the entries of the browser's history whose address has all choices, to tell the Back button from a link. */
+const COMPLETE = 'dashboard visited'
 
 export const dashboardLink = (id: string): string => link('dashboards', { id })
 
@@ -22,7 +29,25 @@ export function chosenLabels(parameters: Parameters): Map<string, string> {
 
 /** Changes some parameters. The browser's Back button undoes that. */
 export function choose(change: Parameters): void {
-  setRoute({ page: 'dashboards', parameters: { ...route.value.parameters, ...change } }, 'pushState')
+  setRoute({ page: 'dashboards', parameters: { ...route.value.parameters, ...change } }, 'pushState', COMPLETE)
+}
+
+/** Adds to the parameters of a link the choices of the last visit, and remembers the result. */
+export function useRememberedChoices(id: string, given: Parameters): Parameters {
+  const key = `dashboard ${id}`
+  const parameters = useMemo(() => {
+    if (history.state === COMPLETE) return given
+    return { id, ...Object.fromEntries(new URLSearchParams(readPreference(key))), ...given }
+  }, [id, key, given])
+
+  useLayoutEffect(() => {
+    writePreference(key, new URLSearchParams(parameters).toString())
+    // The user may have left the page since it was drawn.
+    const isCurrent = route.value.parameters === given
+    if (isCurrent && parameters !== given) setRoute({ page: 'dashboards', parameters }, 'replaceState', COMPLETE)
+  }, [key, given, parameters])
+
+  return parameters
 }
 
 export const chooseVariable = (name: string, label: string): void => choose({ [VARIABLE_PREFIX + name]: label })

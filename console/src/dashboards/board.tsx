@@ -6,7 +6,7 @@ import { link } from '../route'
 import { choose, chosenLabels, chosenRange, queryLink } from './address'
 import { Cell } from './cell'
 import { type CellEdits, CellMenu } from './cell-menu'
-import { Controls } from './controls'
+import { Controls, VariableNotices } from './controls'
 import { RenameDialog } from './dialogs'
 import { asText, cellName, type Dashboard, type DashboardCell, queriesOf } from './document'
 import { moved, placesOf } from './layout'
@@ -91,6 +91,7 @@ export function Board({ dashboard, parameters, onEdit }: Props): JSX.Element {
   return (
     <>
       <Controls variables={variables.resolved} range={range} refresh={parameters.refresh} queue={queue} />
+      <VariableNotices variables={variables.resolved} />
       {parameters.range && !rangeOf(parameters.range) && (
         <p class="note lead">“{parameters.range}” is not a time range, so the last hour is shown.</p>
       )}

@@ -54,11 +54,12 @@ function Body({ cell, requests, queue, isNear, onRange, onReset }: Props & { isN
   const [drawingError, reset] = useErrorBoundary()
   useEffect(() => reset(), [answers, cell])
 
-  const failure = requests.flatMap((request) => ('failure' in request ? [request.failure] : []))[0]
+  const failure = requests.find((request) => 'failure' in request)
   const old = answers?.find(({ refreshError }) => refreshError)
   const content = (): JSX.Element => {
     if (drawingError) return <Message isError>This cell cannot be drawn: {String(drawingError)}</Message>
-    if (failure) return <Message isError>{failure}</Message>
+    if (failure?.variable) return <Message>Needs a value for “{failure.variable}”</Message>
+    if (failure) return <Message isError>{failure.failure}</Message>
     if (kindOf(cell) === 'Markdown') return <Note text={asText(cell.note)} />
     if (!answers) return <p class="cell-message loading">Loading…</p>
     return <View cell={cell} answers={answers} isNear={isNear} onRange={onRange} onReset={onReset} />

@@ -37,6 +37,27 @@ function VariableSelect({ name, outcome }: { name: string; outcome: Outcome<Choi
   )
 }
 
+/** Says once what is wrong with each variable, so that the cells need not repeat it. */
+export function VariableNotices({ variables }: { variables: Map<string, Outcome<Choices>> }): JSX.Element {
+  const notices = [...variables].flatMap(([name, outcome]) => {
+    if ('failure' in outcome) return [outcome.failure]
+    if (!('ready' in outcome) || outcome.ready.missingLabel === undefined) return []
+
+    const { missingLabel, chosen } = outcome.ready
+    return [`The variable “${name}” has no value “${missingLabel}”, so “${chosen.label}” is shown.`]
+  })
+
+  return (
+    <div role="status">
+      {[...new Set(notices)].map((notice) => (
+        <p key={notice} class="doubtful lead variable-notice">
+          {notice}
+        </p>
+      ))}
+    </div>
+  )
+}
+
 interface Props {
   variables: Map<string, Outcome<Choices>>
   range: Range

@@ -6,7 +6,7 @@ import type { Language } from '../language'
 
 export interface CellQuery {
   query: string
-  /** Only a query from the Query page names its language. Its variables keep the meaning that they had there. */
+  /** Only a query from the Query page names its language. Its time range keeps the meaning that it had there. */
   language?: Language
   database?: string
   retentionPolicy?: string

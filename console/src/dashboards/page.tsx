@@ -8,6 +8,7 @@ import { Problem } from '../parts/problem'
 import { go, link } from '../route'
 import { hasStatus } from '../server/request'
 import { useShared } from '../shared'
+import { useRememberedChoices } from './address'
 import { Board } from './board'
 import { DeleteDialog, RenameDialog } from './dialogs'
 import { type Dashboard, isFlux, queriesOf } from './document'
@@ -119,7 +120,14 @@ function OpenDashboard(props: {
   )
 }
 
-export function DashboardPage({ id, parameters }: { id: string; parameters: Record<string, string> }): JSX.Element {
+export function DashboardPage({
+  id,
+  parameters: given,
+}: {
+  id: string
+  parameters: Record<string, string>
+}): JSX.Element {
+  const parameters = useRememberedChoices(id, given)
   const editor = useEditor(id)
   const { dashboard, loadError } = useShared(editor.state)
 

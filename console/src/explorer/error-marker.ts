@@ -2,7 +2,7 @@
  * Finds the token of the editor's text that an error message refers to. The node reports positions in the text that it
  * received, in which the variables of the time range were replaced.
  */
-import { type Range, withRange } from '../influxql/range'
+import { type Range, tokensWithRange } from '../influxql/range'
 import { isSignificant, type Token, tokens, unquote } from '../influxql/tokens'
 import type { Language } from '../language'
 
@@ -38,7 +38,8 @@ function tokenAtPosition(
 ): Token | undefined {
   const [, line, column] = POSITIONS[language].exec(message) ?? []
   if (!line) return undefined
-  const sent = all.map(({ kind, text }) => (range && kind === 'variable' ? withRange(text, range, language) : text))
+  const typed = all.map(({ text }) => text)
+  const sent = range ? tokensWithRange(typed.join(''), range, language) : typed
   let index = textIndex(sent.join(''), Number(line), Number(column))
   // InfluxQL reports a string at the character before its quote.
   const isEarly = (token: Token | undefined): boolean =>

@@ -1,3 +1,4 @@
+import { windowPeriodMs } from '../flux/window-period'
 import type { Language } from '../language'
 import { tokens } from './tokens'
 
@@ -7,6 +8,7 @@ export type Range = { last: string } | { from: number; to: number }
 export const UNIT_SECONDS: Record<string, number> = { s: 1, m: 60, h: 3600, d: 86_400, w: 604_800 }
 /** No point lies further from 1970 than this. */
 export const TIME_LIMIT_MS = 9_223_372_036_854
+export const ALL_TIMES = { from: -TIME_LIMIT_MS, to: TIME_LIMIT_MS }
 /** Lengths of `$interval` below one second, in milliseconds. */
 const SHORT_STEPS_MS = [1, 2, 5, 10, 20, 50, 100, 200, 500]
 /** Lengths that buckets of `$interval` have, in seconds. */
@@ -33,11 +35,16 @@ export function intervalOf(range: Range): string {
   if (seconds === undefined) return '1d'
   const shortStep = SHORT_STEPS_MS.find((step) => step >= (1000 * seconds) / BUCKETS)
   if (shortStep) return `${shortStep}ms`
-  const step = STEPS.find((step) => step >= seconds / BUCKETS) ?? STEPS.at(-1)!
-  const [unit, size] = Object.entries(UNIT_SECONDS)
-    .filter(([, size]) => step % size === 0)
-    .at(-1)!
-  return `${step / size}${unit}`
+  return durationText(1000 * (STEPS.find((step) => step >= seconds / BUCKETS) ?? STEPS.at(-1)!))
+}
+
+/** A duration in the largest unit that is exact. */
+function durationText(ms: number): string {
+  const [unit, seconds] =
+    Object.entries(UNIT_SECONDS)
+      .filter(([, seconds]) => ms % (1000 * seconds) === 0)
+      .at(-1) ?? []
+  return seconds ? `${ms / (1000 * seconds)}${unit}` : `${ms}ms`
 }
 
 /** The start and the end of a range; `undefined` for all time. */
@@ -60,13 +67,14 @@ function sqlConditionOf(range: Range): string {
 }
 
 /** What Flux's variables stand for. As in Grafana, the start is a time, so that a script can compute with it. */
-function fluxValuesOf(range: Range): Record<string, string> {
+function fluxValuesOf(script: string, range: Range): Record<string, string> {
   const time = (ms: number): string => new Date(Math.max(ms, -TIME_LIMIT_MS)).toISOString()
-  const bounds = rangeBounds(range, Date.now())
+  const now = Date.now()
+  const bounds = rangeBounds(range, now)
   return {
     'v.timeRangeStart': time(Math.floor(bounds?.from ?? -TIME_LIMIT_MS)),
     'v.timeRangeStop': bounds && 'last' in range ? 'now()' : time(Math.ceil(bounds?.to ?? TIME_LIMIT_MS)),
-    'v.windowPeriod': intervalOf(range),
+    'v.windowPeriod': durationText(windowPeriodMs(script, bounds ?? ALL_TIMES, now)),
   }
 }
 
@@ -87,22 +95,23 @@ export const usesVariable = (text: string, variable: '$time' | '$interval', lang
 export const usesRange = (text: string, language?: Language) =>
   tokens(text, language).some((token) => VARIABLES.has(token.text))
 
-/** Puts the range into a text, where that has `$time` and `$interval`. */
-export function withRange(text: string, range: Range, language?: Language): string {
+/** The texts of the tokens, with the range in place of `$time` and `$interval`. */
+export function tokensWithRange(text: string, range: Range, language?: Language): string[] {
   const interval = intervalOf(range)
   const values: Record<string, string> =
     language === 'flux'
-      ? fluxValuesOf(range)
+      ? fluxValuesOf(text, range)
       : language === 'sql'
         ? { $time: sqlConditionOf(range), $interval: sqlInterval(interval) }
         : { $time: conditionOf(range), $interval: interval }
-  return tokens(text, language)
-    .map(
-      (token) =>
-        (token.kind === 'variable' && (values[token.text] ?? values[VARIABLES.get(token.text) ?? ''])) || token.text,
-    )
-    .join('')
+  return tokens(text, language).map(
+    (token) =>
+      (token.kind === 'variable' && (values[token.text] ?? values[VARIABLES.get(token.text) ?? ''])) || token.text,
+  )
 }
+
+export const withRange = (text: string, range: Range, language?: Language): string =>
+  tokensWithRange(text, range, language).join('')
 
 /** A range as text for addresses: `6h`, or `1700000000000-1700003600000`. */
 export const rangeText = (range: Range) => ('from' in range ? `${range.from}-${range.to}` : range.last)

@@ -12,6 +12,7 @@ use hyper::header::{
     IF_NONE_MATCH, LOCATION, REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use hyper::{Response, StatusCode};
+use storage::ResourceId;
 
 use super::common::compress::accepts_gzip;
 use super::common::error::HttpError;
@@ -135,10 +136,29 @@ fn redirect(request_headers: &HeaderMap, is_enabled: bool) -> Result<HttpRespons
     if !is_enabled || !accepted.is_some_and(|accepted| accepted.contains("text/html")) {
         return Err(HttpError::NotFound);
     }
+    Ok(found_at(HeaderValue::from_static("console/")))
+}
+
+/// Redirects from the address of a dashboard in InfluxDB 2.x to its page in the console. A migration keeps the ids.
+///
+/// # Errors
+/// When the console is turned off, or the path is not that of a dashboard.
+pub fn follow_bookmark(path: &str, is_enabled: bool) -> Result<HttpResponse, HttpError> {
+    let segments: Vec<&str> = path.split('/').collect();
+    let id = match segments.as_slice() {
+        ["", "orgs", _, "dashboards", id] if is_enabled => ResourceId::parse(id),
+        _ => None,
+    };
+    let id = id.ok_or(HttpError::NotFound)?;
+
+    let location = HeaderValue::try_from(format!("../../../console/#/dashboards?id={id}"));
+    Ok(found_at(location.map_err(|_| HttpError::Internal)?))
+}
+
+/// The location must be relative, so that it works behind a proxy with a prefix.
+fn found_at(location: HeaderValue) -> HttpResponse {
     let mut response = Response::new(ResponseBody::empty());
     *response.status_mut() = StatusCode::FOUND;
-    // Relative, so that it works behind a proxy with a prefix.
-    let location = HeaderValue::from_static("console/");
     response.headers_mut().insert(LOCATION, location);
-    Ok(response)
+    response
 }

@@ -424,6 +424,9 @@ impl RouteBackends {
             RouteAction::Migration => Box::pin(self.migrate(request)).await,
             RouteAction::Console => self.serve_console(&console::PAGE, request),
             RouteAction::ConsoleDashboards => self.serve_console(&console::DASHBOARDS, request),
+            RouteAction::DashboardBookmark => {
+                console::follow_bookmark(request.uri.path(), self.console_enabled)
+            }
             RouteAction::Root => {
                 console::root(&request.headers, self.console_enabled, self.replaces_v2)
             }

@@ -77,6 +77,7 @@ pub enum RouteAction {
     Cardinality,
     Console,
     ConsoleDashboards,
+    DashboardBookmark,
     Root,
     Files,
     Metrics,

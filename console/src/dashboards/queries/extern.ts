@@ -1,6 +1,6 @@
 /** Builds `option v = {…}` as a syntax tree, so that no variable's value is ever part of a script's text. */
-import { type Range, rangeBounds, secondsOf, TIME_LIMIT_MS } from '../../influxql/range'
-import { windowPeriodMs } from './window-period'
+import { windowPeriodMs } from '../../flux/window-period'
+import { ALL_TIMES, type Range, rangeBounds, secondsOf } from '../../influxql/range'
 
 type Node = Record<string, unknown>
 
@@ -11,7 +11,7 @@ const duration = (magnitude: number, unit: string): Node => ({ type: 'DurationLi
 
 /** As in InfluxDB, a range that moves with the clock starts at a negative duration. */
 function rangeMembers(script: string, range: Range, now: number): [string, Node][] {
-  const bounds = rangeBounds(range, now) ?? { from: -TIME_LIMIT_MS, to: TIME_LIMIT_MS }
+  const bounds = rangeBounds(range, now) ?? ALL_TIMES
   const seconds = 'last' in range ? secondsOf(range) : undefined
   const [start, stop] =
     seconds === undefined

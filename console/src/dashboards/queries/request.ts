@@ -1,9 +1,9 @@
 /** What a dashboard asks of the node, and what it gets. */
+import type { Bounds } from '../../flux/window-period'
 import { type Range, usesRange } from '../../influxql/range'
 import type { Result } from '../../result/run'
 import type { CellQuery } from '../document'
 import type { Reduction } from './reduction'
-import type { Bounds } from './window-period'
 
 /** Everything on which a query's answer depends. */
 export interface QueryRequest extends CellQuery {

@@ -18,12 +18,13 @@ async function effectiveRange(request: QueryRequest, signal: AbortSignal): Promi
   return isAllTime && isFlux(request) ? allTimeRange(withLiterals(query, new Map(values)), signal) : range
 }
 
-function prepare({ query, language, database, retentionPolicy, values }: QueryRequest, range: Range): Run {
-  if (language)
-    return new Run(withRange(query, range, language), { database, policy: retentionPolicy, language }, false)
+function prepare(request: QueryRequest, range: Range): Run {
+  const { query, language, database, retentionPolicy, values } = request
+  const text = language ? withRange(query, range, language) : query
+  if (!isFlux(request)) return new Run(text, { database, policy: retentionPolicy, language }, false)
 
   const extern = assignsV(query) ? undefined : externOf(query, values, range, Date.now())
-  return new Run(query, { language: 'flux', extern }, false)
+  return new Run(text, { language: 'flux', extern }, false)
 }
 
 /** A failure is an answer too. */

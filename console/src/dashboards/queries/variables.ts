@@ -1,7 +1,7 @@
 /** Works out the choices and the values of a dashboard's variables, each after those that it uses. */
 import type { Range } from '../../influxql/range'
 import { cellText } from '../../result/table'
-import { asList, asRecord, asText, type Variable } from '../document'
+import { asList, asRecord, asText, isFlux, type Variable } from '../document'
 import type { AnswerOf } from './queue'
 import { hasParameterV, referencesIn } from './references'
 import { type Answer, type QueryRequest, type ReducedQuery, requestFor } from './request'
@@ -13,12 +13,23 @@ export interface Choice {
 }
 
 /** What something needs before it can go on: it is there, it is being loaded, or it has failed. */
-export type Outcome<T> = { ready: T } | { isLoading: true } | { failure: string }
+export type Outcome<T> = { ready: T } | { isLoading: true } | Failure
+
+export interface Failure {
+  failure: string
+  /** The variable that has no value, unless the dashboard does not define it. */
+  variable?: string
+}
 
 export interface Choices {
   all: Choice[]
   chosen: Choice
+  /** The label that the viewer or the template has asked for, if no choice has it. */
+  missingLabel?: string
 }
+
+/** Each bucket that is tried costs a query for each variable that uses it. */
+const TRIED_BUCKETS_MAX = 100
 
 const asChoice = (value: string): Choice => ({ label: value, value })
 
@@ -42,6 +53,17 @@ function choicesIn(answer: Answer): Choice[] {
   return choices
 }
 
+const listsBuckets = ({ query }: Variable): boolean => /\bbuckets\s*\(/.test(asText(query))
+
+/** The name of a database of 1.x stands for one of its buckets, which are named `database/policy`. */
+function labelled(all: Choice[], label: string | undefined, definition: Variable): Choice | undefined {
+  const exact = all.find((choice) => choice.label === label)
+  if (exact || label === undefined || !listsBuckets(definition)) return exact
+
+  const ofDatabase = all.filter((choice) => choice.label.startsWith(`${label}/`))
+  return ofDatabase.find((choice) => choice.label === `${label}/autogen`) ?? ofDatabase[0]
+}
+
 /** The variables as they are at one moment. Only those that somebody asks for are loaded. */
 export class Variables {
   /** The variables that have been asked for. */
@@ -62,7 +84,7 @@ export class Variables {
 
   /** The request for a query, once all the variables that it uses have values. */
   request(query: ReducedQuery): Outcome<QueryRequest> {
-    const references = query.language ? [] : referencesIn(query.query)
+    const references = isFlux(query) ? referencesIn(query.query) : []
     const names = [...new Set(references.map(({ name }) => name))].filter(
       (name) => this.definitionOf(name) || !hasParameterV(query.query),
     )
@@ -86,20 +108,54 @@ export class Variables {
     }
 
     this.resolving.push(name)
-    const outcome = this.resolved.get(name) ?? this.withChosen(definition, this.allChoices(definition))
+    const found = this.resolved.get(name) ?? this.withChosen(definition, this.allChoices(definition))
     this.resolving.pop()
 
+    const outcome = 'failure' in found ? { variable: name, ...found } : found
     this.resolved.set(name, outcome)
     return outcome
   }
 
-  private withChosen({ name, selected }: Variable, outcome: Outcome<Choice[]>): Outcome<Choices> {
+  private withChosen(definition: Variable, outcome: Outcome<Choice[]>): Outcome<Choices> {
     if (!('ready' in outcome)) return outcome
 
     const all = outcome.ready
-    const labelled = (label: string | undefined): Choice | undefined => all.find((choice) => choice.label === label)
-    const chosen = labelled(this.chosenLabels.get(name)) ?? labelled(asList(selected).map(scalarText)[0]) ?? all[0]
-    return chosen ? { ready: { all, chosen } } : { failure: `The variable “${name}” has no values.` }
+    const { name, selected } = definition
+    const wanted = [this.chosenLabels.get(name), asList(selected).map(scalarText)[0]].filter(
+      (label) => label !== undefined,
+    )
+    const matches = wanted.map((label) => labelled(all, label, definition))
+    const match = matches.find((choice) => choice)
+
+    const chosen = match ? { ready: match } : this.defaultChoice(definition, all)
+    if (!('ready' in chosen)) return chosen
+    return { ready: { all, chosen: chosen.ready, missingLabel: matches[0] ? undefined : wanted[0] } }
+  }
+
+  /** The first choice. Of buckets, it is the first one with which the most other variables have values. */
+  private defaultChoice(definition: Variable, all: Choice[]): Outcome<Choice> {
+    const { name } = definition
+    const [first] = all
+    if (!first) return { failure: `The variable “${name}” has no values.` }
+    if (!listsBuckets(definition) || all.length === 1) return { ready: first }
+
+    const users = this.definitions.filter(({ query }) => referencesIn(asText(query)).some((used) => used.name === name))
+    // The server's own buckets are sorted before most others, but are rarely what a dashboard is about.
+    const isOfServer = ({ label }: Choice): number => Number(label.startsWith('_'))
+    const candidates = [...all].sort((a, b) => isOfServer(a) - isOfServer(b)).slice(0, TRIED_BUCKETS_MAX)
+
+    let best = { choice: first, readyCount: -1 }
+    for (const choice of candidates) {
+      const labels = new Map(this.chosenLabels).set(name, choice.label)
+      const trial = new Variables(this.definitions, labels, this.range, this.answerOf)
+      const outcomes = users.map((user) => trial.choices(user.name))
+      if (outcomes.some((outcome) => 'isLoading' in outcome)) return { isLoading: true }
+
+      const readyCount = outcomes.filter((outcome) => 'ready' in outcome).length
+      if (readyCount > best.readyCount) best = { choice, readyCount }
+      if (readyCount === users.length) break
+    }
+    return { ready: best.choice }
   }
 
   private allChoices(definition: Variable): Outcome<Choice[]> {
@@ -110,8 +166,8 @@ export class Variables {
       return { ready: Object.entries(asRecord(values)).map(([label, value]) => ({ label, value: scalarText(value) })) }
     }
 
-    const isFlux = type === 'query' && ['', 'flux'].includes(asText(definition.language).toLowerCase())
-    if (!isFlux) return { failure: `The variable “${name}” is neither a list, a map nor a Flux query.` }
+    const isFluxQuery = type === 'query' && ['', 'flux'].includes(asText(definition.language).toLowerCase())
+    if (!isFluxQuery) return { failure: `The variable “${name}” is neither a list, a map nor a Flux query.` }
     return this.queriedChoices(definition)
   }
 

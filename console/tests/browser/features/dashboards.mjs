@@ -196,6 +196,45 @@ export function tooltip_has_the_nearest_line_first_stays_on_the_screen_and_outli
   return withOpenDashboard(browser, node, lines, { charts }, test, { hasTouch: true })
 }
 
+export function dashboard_opens_as_it_was_left_unless_a_link_says_otherwise_and_names_an_empty_variable_once(
+  browser,
+  node,
+) {
+  const variables = [
+    { name: 'room', type: 'constant', values: ['hall', 'loft'] },
+    { name: 'host', type: 'query', query: reading('none') },
+  ]
+  const inRoom = { query: reading('m', '|> filter(fn: (r) => r.room == v.room)'), language: 'flux' }
+  const onHost = reading('m', '|> filter(fn: (r) => r.host == v.host)')
+  const charts = inRows([
+    { kind: 'Single_Stat', name: 'now', queries: [inRoom] },
+    cellWith('Xy', 'one', onHost),
+    cellWith('Xy', 'two', onHost),
+  ])
+  const lines = [`m,room=hall v=11 ${ago(60)}`, `m,room=loft v=22 ${ago(60)}`]
+
+  return withOpenDashboard(browser, node, lines, { charts, variables }, async (page, open) => {
+    const choices = () => Promise.all(['room', 'Time range'].map((name) => setting(page, name).inputValue()))
+    await open()
+    await cellOf(page, 'two').getByText('Needs a value for “host”').waitFor()
+    equal(await page.getByText('“host” has no values').count(), 1)
+    await setting(page, 'room').selectOption('loft')
+    await setting(page, 'Time range').selectOption('6h')
+    await page.goBack()
+    await eventually(choices, ['loft', '1h'])
+    await setting(page, 'Time range').selectOption('24h')
+
+    const [, id] = /id=(\w+)/.exec(page.url())
+    await page.goto(`${node.url}/orgs/0000000000000001/dashboards/${id}?lower=now()`)
+    await cellOf(page, 'now').getByText('22').waitFor()
+    await eventually(choices, ['loft', '24h'])
+
+    await go(page, 'dashboards', { id, 'v.room': 'shed' })
+    await page.getByText('has no value “shed”, so “hall” is shown').waitFor()
+    await eventually(choices, ['hall', '24h'])
+  })
+}
+
 export function long_dashboard_loads_four_near_cells_at_once_and_cancels_them_for_a_new_range(browser, node) {
   const cells = Array.from({ length: 30 }, (_, at) => cellWith('Single_Stat', `cell ${at}`, `${reading('m')} // ${at}`))
 

@@ -80,7 +80,7 @@ export function all_time_in_flux_is_the_time_of_the_points_in_the_buckets_that_a
     const open = (q) => go(page, 'query', { db: DB, lang: 'flux', range: 'all', q })
     await setting(page, 'Time zone').selectOption('utc')
     await open(`${ALL} |> aggregateWindow(every: v.windowPeriod, fn: mean)`)
-    await page.getByRole('status').getByText('289 rows').waitFor()
+    await page.getByRole('status').getByText('361 rows').waitFor()
     await page.getByRole('img', { name: 'over time' }).waitFor()
     equal(await setting(page, 'Time range').inputValue(), 'all')
 

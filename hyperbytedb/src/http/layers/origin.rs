@@ -33,8 +33,10 @@ impl HttpOriginGuard {
 /// Returns true if the request opens the console. Any site may link to the console, because its page holds no data.
 fn opens_console<B>(request: &Request<B>) -> bool {
     let action = route_table::find(request.uri().path()).map(|route| route.action);
-    matches!(action, Some(RouteAction::Console | RouteAction::Root))
-        && request.method() == Method::GET
+    matches!(
+        action,
+        Some(RouteAction::Console | RouteAction::DashboardBookmark | RouteAction::Root)
+    ) && request.method() == Method::GET
         && !request.headers().contains_key(ORIGIN)
 }
 

@@ -624,6 +624,13 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         access: RouteAccess::Public,
+        description: "Redirects from `/orgs/ID/dashboards/ID`, the address of a dashboard in InfluxDB 2.x, to that \
+        dashboard in the console.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/orgs/0000000000000001/dashboards/0000000000000002""#,
+        ..Route::new("/orgs/{id}", "GET", RouteAction::DashboardBookmark)
+    },
+    Route {
+        access: RouteAccess::Public,
         description: "Redirects browsers to `/console/`. Other clients get 404, as in InfluxDB 1.x, or 200 \
         [in place of 2.x](drop-in.md#in-place-of-2x).",
         example: r#"curl --fail --header 'Accept: text/html' "$HYPERBYTEDB_URL/""#,

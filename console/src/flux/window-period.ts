@@ -1,7 +1,7 @@
 /** Chooses `v.windowPeriod` as InfluxDB's web interface does: by the range that a script reads. */
-import { beginsArgument, enclosingBrackets, follows, significantTokens } from '../../flux/script'
-import type { Token } from '../../influxql/tokens'
-import { DAY_MS, MINUTE_MS } from '../../time/zone'
+import type { Token } from '../influxql/tokens'
+import { DAY_MS, MINUTE_MS } from '../time/zone'
+import { beginsArgument, enclosingBrackets, follows, significantTokens } from './script'
 
 export interface Bounds {
   from: number
