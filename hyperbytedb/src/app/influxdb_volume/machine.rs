@@ -33,6 +33,7 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 use self::error::{MachineError, io_error};
 use self::journal::Journal;
 use self::preparation::Preparation;
+use self::systemd::Service;
 
 /// While this file exists, only the node's service may start, and otherwise only InfluxDB's. It does not lie beside the
 /// node's data, because a disk that is not mounted must not bring an outdated InfluxDB back.
@@ -103,7 +104,7 @@ impl TakeOverCommand {
             Some(journal) => {
                 // InfluxDB has usually run since, so nothing of that attempt's copy can be trusted.
                 print("An earlier take-over has not ended, so its changes are taken back first.\n");
-                retreat::go_back(&journal)?;
+                retreat::go_back(&journal).map_err(retreat::unfinished)?;
                 self.take_over()
             }
             None => self.take_over(),
@@ -136,7 +137,10 @@ impl TakeOverCommand {
             return Ok(());
         }
 
-        switch::start_node(&node_settings::read_config()?, &AtomicBool::new(false))?;
+        // Removing our package disables the service, and installing it again does not enable it.
+        Service::node().enable()?;
+        switch::start_node(&node_settings::read_config()?, &AtomicBool::new(false))
+            .map_err(|error| MachineError::NodeStaysDown(Box::new(error)))?;
         switch::finish(journal);
         Ok(())
     }

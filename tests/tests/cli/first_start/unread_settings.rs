@@ -194,11 +194,13 @@ fn influxd_without_a_named_file_reads_the_one_in_influxdbs_usual_places_in_names
         echo "usual: $(auth influxd config)"
         echo "no file: $(auth influxd config -config /dev/null)"
         echo "other command: $(auth config show)"
-        touch .influxdb/influxdb.conf
+        echo "in the place of 2.x: $(INFLUXD_CONFIG_PATH=$PWD/.influxdb auth influxd config)"
+        printf '[http]\nbind-address = ":18087"\n' >.influxdb/influxdb.conf
+        echo "backup: $(with_etc influxd backup -portable copy 2>&1 | grep -o -m 1 127.0.0.1:18087)"
         echo "home first: $(auth influxd config)""#,
     );
 
     let expected = "refused\nusual: enabled = true\nno file: enabled = false\nother command: enabled = false\n\
-                    home first: enabled = false";
+                    in the place of 2.x: enabled = false\nbackup: 127.0.0.1:18087\nhome first: enabled = false";
     assert_output_matches(&output, expected);
 }

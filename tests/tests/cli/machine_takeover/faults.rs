@@ -148,6 +148,63 @@ fn server_that_cannot_start_gives_the_port_back_to_the_other_one_as_root() {
 
 #[test]
 #[ignore = "make machines"]
+fn undo_keeps_the_node_if_influxd_exits_under_a_script_that_waits_forever_as_root() {
+    let machine = machine_with_writer();
+    machine.run(
+        r"printf '#!/bin/sh\ninfluxd &\nuntil curl --silent https://localhost:8086/ping; do sleep 0.1; done\n' >/usr/local/bin/start
+        chmod +x /usr/local/bin/start
+        systemctl stop influxdb
+        sed -i 's|^ExecStart=.*|Type=forking\nTimeoutStartSec=0\nExecStart=/usr/local/bin/start|' /lib/systemd/system/influxdb.service
+        systemctl daemon-reload
+        systemctl start influxdb",
+    );
+    assert_takes_over(&machine);
+
+    machine.run("mv /etc/influxdb/key.pem .");
+    let output = machine.run_failing("hyperbytedb take-over --undo --yes");
+    assert!(output.contains("the node stays in its place"), "{output}");
+    machine.assert_serves_all_points(Server::Node);
+
+    machine.run("mv key.pem /etc/influxdb; hyperbytedb take-over --undo --yes");
+    machine.wait_for(Server::InfluxDb);
+}
+
+#[test]
+#[ignore = "make machines"]
+fn unserved_copy_is_removed_and_a_node_that_is_down_is_led_back_to_serving_as_root() {
+    let mut machine = machine_with_writer();
+    let node_file = "/etc/hyperbytedb/node.toml";
+
+    // The new settings cannot be written.
+    machine.run(&format!("mkdir {node_file}.new"));
+    let output = machine.run_failing("hyperbytedb take-over --yes");
+    machine.run(&format!("rmdir {node_file}.new"));
+    assert_went_back(&machine, &output);
+    assert_eq!(machine.run("ls /var/lib/hyperbytedb"), "");
+
+    // Removing our package disables the service in this way.
+    assert_takes_over(&machine);
+    machine.run("systemctl disable --now hyperbytedb");
+
+    machine.run(&format!("sed -i '1i typo = 1' {node_file}"));
+    let output = machine.run_failing("hyperbytedb take-over --undo --yes");
+    assert!(
+        output.contains(&format!("Correct that in {node_file}")),
+        "{output}"
+    );
+    machine.run(&format!(
+        "sed -i 1d {node_file}; mv /etc/hyperbytedb/influxdb-key.pem ."
+    ));
+    let output = machine.run_failing("hyperbytedb take-over --yes");
+    assert!(output.contains("take-over --undo"), "{output}");
+
+    machine.run("mv influxdb-key.pem /etc/hyperbytedb; hyperbytedb take-over --yes");
+    machine.reboot();
+    machine.assert_serves_all_points(Server::Node);
+}
+
+#[test]
+#[ignore = "make machines"]
 fn warning_after_a_second_switch_by_hand_leads_to_the_points_of_both_servers_as_root() {
     let machine = machine_with_writer();
     assert_takes_over(&machine);

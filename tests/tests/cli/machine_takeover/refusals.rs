@@ -107,3 +107,51 @@ END
     assert!(filter("hyperbytedb").contains(&"0.0.0.0/0".to_string()));
     assert_eq!(filter("hyperbytedb"), filter("influxdb"));
 }
+
+#[test]
+#[ignore = "make machines"]
+fn wider_address_and_unwritable_directory_are_refused_and_the_plan_names_what_stays_behind_as_root()
+{
+    let machine = Machine::boot();
+    let assert_refused = |cause: &str| {
+        let output = machine.run_failing("hyperbytedb take-over --yes");
+        assert!(
+            output.contains(cause) && !output.contains("Stopping"),
+            "{output}"
+        );
+    };
+
+    let restrict = "echo 'bind-address = \"127.0.0.1:8086\"' >>/etc/influxdb/influxdb.conf";
+    machine.run(&format!("{restrict}; systemctl restart influxdb"));
+    machine.wait_for(Server::InfluxDb);
+    machine.run("sed -i /bind-address/d /etc/influxdb/influxdb.conf");
+    assert_refused("InfluxDB listens on fewer");
+    machine.run(restrict);
+
+    machine.run("mkdir -p /srv/node; ln -s /srv/node /var/lib/hyperbytedb");
+    assert_refused("is a link");
+    machine.run(
+        "rm /var/lib/hyperbytedb; rmdir /srv/node; sed -i 's|/var/lib/hyperbytedb/|/srv/node/|' /etc/hyperbytedb/node.toml",
+    );
+    assert_refused("may not write to /srv/node");
+
+    machine.run(
+        r"mkdir /etc/systemd/system/hyperbytedb.service.d
+        printf '[Service]\nReadWritePaths=/srv/node\n' >/etc/systemd/system/hyperbytedb.service.d/directory.conf
+        printf '[Unit]\nBindsTo=influxdb.service\n[Service]\nExecStart=sleep infinity\n' >/etc/systemd/system/panel.service
+        systemctl daemon-reload
+        systemctl start panel
+        influx -ssl -username anna -password secret -execute 'CREATE DATABASE other'",
+    );
+    let output = machine.run("hyperbytedb take-over --yes --db telegraf");
+
+    assert!(
+        output.contains(r#"the database "other" stays behind"#),
+        "{output}"
+    );
+    assert!(
+        output.contains("BindsTo= afterwards: panel.service"),
+        "{output}"
+    );
+    machine.wait_for(Server::Node);
+}

@@ -9,6 +9,7 @@ mod v1;
 mod v2;
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
@@ -73,13 +74,11 @@ impl InfluxdProcess {
                 .flat_map(|engine| [engine.join("data"), engine.join("wal")])
                 .collect(),
         };
-        // The directory of a database may be a link to another disk.
-        let databases = directories
+        // The directory of a database, or of one of its policies, may be a link to another disk.
+        let databases = list_entries(&directories);
+        let known: Vec<PathBuf> = list_entries(&databases)
             .iter()
-            .filter_map(|directory| directory.read_dir().ok())
-            .flatten()
-            .filter_map(|entry| Some(entry.ok()?.path()));
-        let known: Vec<PathBuf> = databases
+            .chain(&databases)
             .filter_map(|path| path.canonicalize().ok())
             .collect();
 
@@ -91,6 +90,15 @@ impl InfluxdProcess {
             })
             .find(|file| !known.iter().any(|directory| file.starts_with(directory)))
     }
+}
+
+fn list_entries(directories: &[PathBuf]) -> Vec<PathBuf> {
+    directories
+        .iter()
+        .filter_map(|directory| directory.read_dir().ok())
+        .flatten()
+        .filter_map(|entry| Some(entry.ok()?.path()))
+        .collect()
 }
 
 /// InfluxDB's settings, converted.
@@ -159,6 +167,14 @@ impl ServiceSettings {
         }
         // The node's file may have another port from a trial beside InfluxDB.
         if let Some(Value::Table(server)) = settings.get_mut("server") {
+            if let Some(Value::String(host)) = server.get("bind_address")
+                && host.parse::<IpAddr>().is_err()
+            {
+                return Err(format!(
+                    "InfluxDB's HTTP address has the name {host:?}; give it an IP address instead, and restart InfluxDB"
+                ));
+            }
+
             server
                 .entry("port")
                 .or_insert(Value::Integer(Config::default().server.port.into()));

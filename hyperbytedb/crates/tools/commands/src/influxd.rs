@@ -27,6 +27,12 @@ use crate::go_flags::{FlagError, FlagKind, GoFlags};
 use crate::store::FileStore;
 
 const CONFIG_PATH_VARIABLE: &str = "INFLUXDB_CONFIG_PATH";
+/// These show that the node stands for InfluxDB 2.x, which ignores a leftover file of 1.x.
+const V2_PATH_VARIABLES: [&str; 3] = [
+    "INFLUXD_CONFIG_PATH",
+    "INFLUXD_BOLT_PATH",
+    "INFLUXD_ENGINE_PATH",
+];
 
 const NO_PROFILER: FlagKind = FlagKind::Unsupported("HyperbyteDB is not a Go program; use perf");
 const RUN_FLAGS: [(&str, FlagKind); 5] = [
@@ -233,11 +239,10 @@ fn use_influxdb_config(path: Option<&Path>) -> Result<(), CommandError> {
     use_variables(&[(CONFIG_PATH_VARIABLE.to_string(), path.into())])
 }
 
-/// Like [`use_influxdb_config`], but falls back on the file that InfluxDB reads if nothing names one. Backups do not,
-/// since that file may be that of another server on this machine.
+/// Like [`use_influxdb_config`], but falls back on the file that InfluxDB 1.x reads if nothing names one.
 fn use_named_or_usual_config(named: Option<&Path>) -> Result<(), CommandError> {
-    let has_variable = env::var_os(CONFIG_PATH_VARIABLE).is_some_and(|path| !path.is_empty());
-    if named.is_some() || has_variable {
+    let is_set = |name: &&str| env::var_os(name).is_some_and(|value| !value.is_empty());
+    if named.is_some() || is_set(&CONFIG_PATH_VARIABLE) || V2_PATH_VARIABLES.iter().any(is_set) {
         return use_influxdb_config(named);
     }
 
@@ -262,13 +267,14 @@ fn use_variables(variables: &[(String, OsString)]) -> Result<(), CommandError> {
 }
 
 fn run_node(flags: &GoFlags, serve: impl FnOnce() -> ExitCode) -> Result<ExitCode, CommandError> {
-    use_named_or_usual_config(flags.get("config").map(Path::new))?;
     let effective = influxdb2::SETTINGS
         .iter()
         .filter(|(.., effect)| *effect == Effect::Read);
     let variables = effective
         .filter_map(|(name, ..)| Some((influxdb2::variable_name(name), flags.get(name)?.into())));
     use_variables(&variables.collect::<Vec<_>>())?;
+    use_named_or_usual_config(flags.get("config").map(Path::new))?;
+
     // The file is created before the umask changes, because other users must be able to read it.
     let _pid_file = flags.get("pidfile").map(PidFile::create).transpose()?;
     set_private_umask();
@@ -297,28 +303,21 @@ impl Drop for PidFile {
 }
 
 fn print_config(flags: &GoFlags) -> Result<(), CommandError> {
-    let files = find_config_files(flags);
-    use_named_or_usual_config(files.influxdb.as_deref())?;
-
-    let config = config::load(files.native.as_deref())?;
+    let config = load_node_config(flags)?;
     print(&format!("{CONFIG_HEADER}{}", config.to_toml()?));
     Ok(())
 }
 
-/// The file that `-config` names, or else those of the node which runs in this container.
-fn find_config_files(flags: &GoFlags) -> ConfigFiles {
-    match flags.get("config") {
+/// Loads the configuration that `-config` names, or else that of the node which runs in this container or as `influxd`.
+fn load_node_config(flags: &GoFlags) -> Result<Config, CommandError> {
+    let files = match flags.get("config") {
         Some(path) => ConfigFiles {
             influxdb: Some(path.into()),
             native: None,
         },
         None => ConfigFiles::from_container_command(),
-    }
-}
-
-fn load_node_config(flags: &GoFlags) -> Result<Config, CommandError> {
-    let files = find_config_files(flags);
-    use_influxdb_config(files.influxdb.as_deref())?;
+    };
+    use_named_or_usual_config(files.influxdb.as_deref())?;
     Ok(config::load(files.native.as_deref())?)
 }
 

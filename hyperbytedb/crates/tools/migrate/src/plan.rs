@@ -90,6 +90,9 @@ impl PlanCommand {
 
         if self.before_takeover {
             notes.retain(|note| !note.ends_with(STOP_ADVICE));
+            if source.v2().is_none() {
+                notes.extend(name_unselected(&schema.databases, &selection));
+            }
             text.push_str(&format!("{contents}; {postponed}\n"));
         } else {
             text.push_str(&format!(
@@ -196,6 +199,17 @@ fn summarize_v2(
     ];
     let counts = counts.map(|(count, noun)| format_count(count as u64, noun));
     (counts.join(", "), format_count(tasks.len() as u64, "task"))
+}
+
+fn name_unselected(databases: &[Database], selection: &MigrationSelection) -> Vec<String> {
+    databases
+        .iter()
+        .map(|database| &database.name)
+        .filter(|name| {
+            system_databases::is_copied_by_default(name) && selection.target_name(name).is_none()
+        })
+        .map(|name| format!("the database {name:?} stays behind, because no --db names it"))
+        .collect()
 }
 
 /// The number of continuous queries in the selected databases.

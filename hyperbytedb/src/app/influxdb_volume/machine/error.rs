@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use client::connection::ConnectionError;
 use config::ConfigError;
 
+use super::retreat::InfluxDbState;
 use super::{EARLIER_NODE_FILE, NODE_FILE};
 use crate::app::influxdb_volume::copy::{CopyError, LackOfSpace};
 
@@ -62,6 +63,19 @@ pub(super) enum MachineError {
     NodeHasData(String),
     #[error("{EARLIER_NODE_FILE} exists already: move it away, and repeat the command")]
     EarlierFileExists,
+    #[error("{0}\nCorrect that in {NODE_FILE}, and repeat the command.")]
+    NodeFile(ConfigError),
+    #[error(
+        "{} is a link, with which systemd does not start the service: remove it, and mount the disk at that path instead",
+        .0.display()
+    )]
+    LinkedStateDirectory(PathBuf),
+    #[error(
+        "the service hyperbytedb may not write to {}: allow that as in step 3 of docs/reference/moving.md#to-another-directory-or-disk, \
+         and repeat the command",
+        .0.display()
+    )]
+    ReadOnlyRoot(PathBuf),
     #[error(transparent)]
     Settings(#[from] ConfigError),
     #[error("{key}: the node's user may not read {}; give that user access, or name a copy in InfluxDB's settings", path.display())]
@@ -76,6 +90,11 @@ pub(super) enum MachineError {
          Set auth-enabled = true in InfluxDB's settings, or `enabled = true` in the section [auth] of {NODE_FILE}"
     )]
     WouldBeOpen,
+    #[error(
+        "InfluxDB's settings open port {0} on all addresses, but InfluxDB listens on fewer, so the node would be more open. Give the \
+         settings that address again, or restart InfluxDB if the change is meant"
+    )]
+    WouldListenWider(u16),
     #[error("cannot copy to {}: {lack}. Free some space, or mount a larger disk there", root.display())]
     NoSpace { root: PathBuf, lack: LackOfSpace },
     #[error("InfluxDB's data cannot move as it is, for the reason above")]
@@ -112,9 +131,19 @@ pub(super) enum MachineError {
     #[error(transparent)]
     Connection(#[from] ConnectionError),
     #[error(
-        "{0}\n\nInfluxDB runs again with all its points, and the node's settings are as before."
+        "{0}\n\nThe node does not serve. Remove that cause and repeat the command, or go back to InfluxDB with \
+         `sudo hyperbytedb take-over --undo`."
     )]
-    WentBack(Box<Self>),
+    NodeStaysDown(Box<Self>),
+    #[error(
+        "{0}\n\nThe way back to InfluxDB has not ended. Remove that cause, and run `sudo hyperbytedb take-over --undo`."
+    )]
+    UnfinishedRetreat(Box<Self>),
+    #[error("{cause}\n\n{state} The node's settings are as before.")]
+    WentBack {
+        cause: Box<Self>,
+        state: InfluxDbState,
+    },
     #[error(
         "{cause}\n\nThe way back to InfluxDB has failed too: {failure}\nRemove that cause, and run `sudo hyperbytedb take-over --undo`."
     )]

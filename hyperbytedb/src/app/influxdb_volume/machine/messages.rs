@@ -1,9 +1,10 @@
 //! What `take-over` tells the owner before it asks, and when it has ended.
 
 use chrono::TimeDelta;
+use config::volume::Account;
 
 use super::journal::Journal;
-use super::preparation::Preparation;
+use super::preparation::{Preparation, is_all_addresses};
 use super::retreat::{ASIDE_FILE, ASIDE_PORT};
 use super::{EARLIER_NODE_FILE, NODE_FILE};
 use crate::app::influxdb_volume::shell_quote;
@@ -29,9 +30,10 @@ pub(super) fn source(preparation: &Preparation) -> String {
 pub(super) fn plan(preparation: &Preparation) -> String {
     let config = &preparation.node.config;
     let on_or_off = |is_on: bool| if is_on { "on" } else { "off" };
-    let address = match config.server.bind_address.as_str() {
-        "::" | "0.0.0.0" => "all addresses",
-        address => address,
+    let address = if is_all_addresses(&config.server.bind_address) {
+        "all addresses"
+    } else {
+        &config.server.bind_address
     };
 
     let mut lines = vec![format!(
@@ -46,6 +48,12 @@ pub(super) fn plan(preparation: &Preparation) -> String {
     if config.server.tls_enabled && !preparation.influxdb_url.starts_with("https:") {
         lines.push(format!(
             "InfluxDB has no TLS, but {NODE_FILE} turns it on, so clients will need https://."
+        ));
+    }
+    if !preparation.bound_units.is_empty() {
+        lines.push(format!(
+            "These units cannot run without InfluxDB's service, so name hyperbytedb.service in their BindsTo= afterwards: {}",
+            preparation.bound_units
         ));
     }
     lines.extend(preparation.node.notes.iter().cloned());
@@ -101,7 +109,7 @@ pub(super) fn undo_plan(journal: &Journal) -> String {
 }
 
 /// The commands that give InfluxDB the points which only the node has.
-pub(super) fn way_to_new_points(journal: &Journal) -> String {
+pub(super) fn way_to_new_points(journal: &Journal, account: Account) -> String {
     let aside = journal.aside_directory();
     let config = shell_quote(&aside.join(ASIDE_FILE));
     // Clients that retried have sent points from before the takeover.
@@ -123,8 +131,8 @@ pub(super) fn way_to_new_points(journal: &Journal) -> String {
     format!(
         "\nThe node's data is now in {aside}. If clients have written to the node, InfluxDB lacks those points. To copy them, \
          serve that data on port {ASIDE_PORT}, and repeat the two commands in the middle for each {names}:\n\n    \
-         sudo systemd-run --unit hyperbytedb-undone --service-type notify --uid hyperbytedb --working-directory {directory} \
-         hyperbytedb serve --config {config}\n    \
+         sudo systemd-run --unit hyperbytedb-undone --service-type notify --uid {user} --gid {group} \
+         --working-directory {directory} hyperbytedb serve --config {config}\n    \
          hyperbytedb export --url http://127.0.0.1:{ASIDE_PORT} --db DB{export_options} --start {start} --out DB.lp\n    \
          {import}\n    \
          sudo systemctl stop hyperbytedb-undone\n\n\
@@ -132,6 +140,8 @@ pub(super) fn way_to_new_points(journal: &Journal) -> String {
          for the address and the credentials. Leave out --start if clients have written points with older timestamps. Repeat \
          deletes and changes to users by hand. Delete that directory only when InfluxDB has all that you need.\n\n",
         aside = aside.display(),
-        directory = shell_quote(&aside)
+        directory = shell_quote(&aside),
+        user = account.user,
+        group = account.group
     )
 }

@@ -56,7 +56,7 @@ pub(super) fn read_file() -> Result<Table, MachineError> {
 
 /// The configuration of the node's service, which does not get the environment of this process.
 pub(super) fn read_config() -> Result<Config, MachineError> {
-    Ok(service::to_config(&read_file()?)?)
+    service::to_config(&read_file()?).map_err(MachineError::NodeFile)
 }
 
 impl NodeSettings {

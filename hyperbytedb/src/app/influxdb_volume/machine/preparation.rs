@@ -1,6 +1,7 @@
 //! Finds out and checks all that it can while InfluxDB still runs. It changes nothing.
 
 use std::fs;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use client::connection::is_access_denied;
@@ -28,6 +29,8 @@ pub(super) struct Preparation {
     pub influxdb_settings: ServiceSettings,
     /// Whether InfluxDB has answered a query without credentials.
     pub is_influxdb_open: bool,
+    /// The names of the units that can run only while InfluxDB's does, separated by spaces.
+    pub bound_units: String,
     /// InfluxDB's files while it was running. The copy lists them again.
     pub source: CopySource,
     /// Further arguments for `migrate`.
@@ -41,8 +44,10 @@ pub(super) struct Preparation {
 
 impl Preparation {
     pub fn check(service_name: &str, arguments: Vec<String>) -> Result<Self, MachineError> {
-        let account = check_node_service()?;
+        let node_service = Service::node().properties()?;
+        let account = check_node_service(&node_service)?;
         let root = find_root(&node_settings::read_config()?)?;
+        check_service_may_write(&node_service, &root)?;
         check_node_is_new(&root)?;
 
         let properties = Service(service_name.into()).properties()?;
@@ -59,6 +64,13 @@ impl Preparation {
             return Err(MachineError::WouldBeOpen);
         }
 
+        let server = &node.config.server;
+        if is_all_addresses(&server.bind_address)
+            && !process::is_port_open_on_all_addresses(server.port)
+        {
+            return Err(MachineError::WouldListenWider(server.port));
+        }
+
         let source = CopySource::open(influxdb_settings.files.clone()).map_err(CopyError::from)?;
         source.inventory.check_readable().map_err(CopyError::from)?;
         let disk = root.ancestors().find(|path| path.exists()).unwrap_or(&root);
@@ -71,6 +83,7 @@ impl Preparation {
             influxdb_url: find_url(&influxdb_settings)?,
             influxdb_settings,
             is_influxdb_open,
+            bound_units: properties.get("BoundBy").into(),
             source,
             arguments,
             node_drop_in: node.drop_in(&properties)?,
@@ -138,9 +151,14 @@ fn find_url(influxdb: &ServiceSettings) -> Result<String, MachineError> {
     Ok(url)
 }
 
+pub(super) fn is_all_addresses(address: &str) -> bool {
+    address
+        .parse()
+        .is_ok_and(|address: IpAddr| address.is_unspecified())
+}
+
 /// Returns the account of the node's service.
-fn check_node_service() -> Result<Account, MachineError> {
-    let properties = Service::node().properties()?;
+fn check_node_service(properties: &Properties) -> Result<Account, MachineError> {
     if !properties.is_loaded() {
         return Err(MachineError::NoNodeService);
     }
@@ -157,7 +175,36 @@ fn check_node_service() -> Result<Account, MachineError> {
     {
         return Err(MachineError::ServiceHasSettings);
     }
-    find_account(&properties)
+    find_account(properties)
+}
+
+/// Root copies the data, so the service's own limits would only show after the whole downtime.
+fn check_service_may_write(service: &Properties, root: &Path) -> Result<(), MachineError> {
+    let state_directory = Path::new("/var/lib").join(service.get("StateDirectory"));
+    if state_directory.is_symlink() {
+        return Err(MachineError::LinkedStateDirectory(state_directory));
+    }
+    if service.get("ProtectSystem") != "strict" {
+        return Ok(());
+    }
+
+    // The entries may have prefixes and spaces, so only their ends are reliable.
+    let writable = format!(
+        "{} {} ",
+        state_directory.display(),
+        service.get("ReadWritePaths")
+    );
+    let is_writable = |path: &Path| {
+        path.ancestors()
+            .any(|directory| writable.contains(&format!("{} ", directory.display())))
+    };
+    if is_writable(root)
+        || root.canonicalize().is_ok_and(|target| is_writable(&target))
+        || !service.get("BindPaths").is_empty()
+    {
+        return Ok(());
+    }
+    Err(MachineError::ReadOnlyRoot(root.into()))
 }
 
 pub(super) fn find_account(service: &Properties) -> Result<Account, MachineError> {

@@ -12,16 +12,47 @@ use super::error::{MachineError, io_error};
 use super::systemd::Service;
 
 pub(super) fn find_influxd(service: &Service) -> Result<InfluxdProcess, MachineError> {
-    let directory = fs::read_dir("/proc")
-        .map_err(io_error("/proc"))?
-        .filter_map(|entry| Some(entry.ok()?.path()))
-        .find(|directory| is_influxd(directory) && is_in_service(directory, service))
+    let directory = find_directory(service)?
         .ok_or_else(|| MachineError::NoInfluxDbProcess(service.0.clone()))?;
 
     if is_confined(&directory).map_err(io_error(&directory))? {
         return Err(MachineError::Confined(service.0.clone()));
     }
     read_process(&directory).map_err(io_error(&directory))
+}
+
+pub(super) fn has_influxd(service: &Service) -> bool {
+    matches!(find_directory(service), Ok(Some(_)))
+}
+
+/// Returns true if a program listens on this TCP port of all addresses, of IPv4 or of IPv6.
+pub(super) fn is_port_open_on_all_addresses(port: u16) -> bool {
+    const LISTENING: &str = "0A";
+
+    let suffix = format!(":{port:04X}");
+    let is_open = |line: &str| {
+        let columns: Vec<&str> = line.split_whitespace().collect();
+        let [_, local_address, _, LISTENING, ..] = columns[..] else {
+            return false;
+        };
+        local_address
+            .strip_suffix(&suffix)
+            .is_some_and(|address| address.bytes().all(|digit| digit == b'0'))
+    };
+
+    // A kernel without IPv6 lacks the second table.
+    ["/proc/net/tcp", "/proc/net/tcp6"]
+        .iter()
+        .filter_map(|table| fs::read_to_string(table).ok())
+        .any(|table| table.lines().any(is_open))
+}
+
+fn find_directory(service: &Service) -> Result<Option<PathBuf>, MachineError> {
+    let directory = fs::read_dir("/proc")
+        .map_err(io_error("/proc"))?
+        .filter_map(|entry| Some(entry.ok()?.path()))
+        .find(|directory| is_influxd(directory) && is_in_service(directory, service));
+    Ok(directory)
 }
 
 /// The program counts, and not the name by which it was called, which a link to this program has too. The name has a suffix

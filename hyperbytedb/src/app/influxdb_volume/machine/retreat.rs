@@ -1,13 +1,14 @@
 //! Takes a takeover back from any state. Each step can be repeated, and none deletes data that a node has served.
 
-use std::fs;
 use std::os::unix::fs::lchown;
 use std::path::Path;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use std::{fmt, fs};
 
 use client::output::{print, warn};
 use config::Config;
-use config::volume::is_vacant;
+use config::volume::{Account, is_vacant};
 
 use super::error::{MachineError, io_error};
 use super::files::{self, Readers};
@@ -16,7 +17,7 @@ use super::preparation::{find_account, find_root};
 use super::probe::{self, PATIENCE};
 use super::systemd::{self, Service};
 use super::{
-    EARLIER_NODE_FILE, MARKER, NODE_FILE, has_taken_over, messages, node_settings, switch,
+    EARLIER_NODE_FILE, MARKER, NODE_FILE, has_taken_over, messages, node_settings, process, switch,
 };
 use crate::app::influxdb_volume::copy::staging_directory;
 
@@ -25,11 +26,42 @@ pub(super) const ASIDE_PORT: u16 = 8096;
 /// That node's file, beside its data.
 pub(super) const ASIDE_FILE: &str = "export.toml";
 
+/// How long InfluxDB's start script may run without an `influxd`.
+const SCRIPT_PATIENCE: Duration = Duration::from_secs(10);
+
+/// What is known about an InfluxDB that has been started again.
+#[derive(Debug)]
+pub(super) enum InfluxDbState {
+    Answers,
+    /// It may still be opening its shards.
+    Silent {
+        url: String,
+        service: String,
+    },
+}
+
+impl fmt::Display for InfluxDbState {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Answers => write!(formatter, "InfluxDB runs again with all its points."),
+            Self::Silent { url, service } => write!(
+                formatter,
+                "InfluxDB has been started, but does not answer at {url} yet, so watch `journalctl --unit {service}`."
+            ),
+        }
+    }
+}
+
+/// Adds the advice for an error that has interrupted the way back.
+pub(super) fn unfinished(error: MachineError) -> MachineError {
+    MachineError::UnfinishedRetreat(Box::new(error))
+}
+
 /// Goes back, and returns the error to report.
 pub(super) fn after_failure(journal: &Journal, cause: MachineError) -> MachineError {
     let cause = Box::new(cause);
     match go_back(journal) {
-        Ok(()) => MachineError::WentBack(cause),
+        Ok(state) => MachineError::WentBack { cause, state },
         Err(failure) => MachineError::Stuck {
             cause,
             failure: Box::new(failure),
@@ -37,9 +69,10 @@ pub(super) fn after_failure(journal: &Journal, cause: MachineError) -> MachineEr
     }
 }
 
-pub(super) fn go_back(journal: &Journal) -> Result<(), MachineError> {
-    return_to_influxdb(journal)?;
-    clean_up(journal)
+pub(super) fn go_back(journal: &Journal) -> Result<InfluxDbState, MachineError> {
+    let state = return_to_influxdb(journal)?;
+    clean_up(journal)?;
+    Ok(state)
 }
 
 /// Refuses to replace a node with an InfluxDB that would start empty, or to move only a part of its data aside.
@@ -72,26 +105,36 @@ pub(super) fn check_way_back(journal: &Journal) -> Result<(), MachineError> {
 
 /// Like [`go_back`], but returns to the node if InfluxDB does not start.
 pub(super) fn undo(journal: &Journal) -> Result<(), MachineError> {
-    if has_taken_over() {
-        let config = node_settings::read_config()?;
-        systemd::start_watchdog(journal)?;
-
-        if let Err(error) = return_to_influxdb(journal) {
-            journal.influxdb.stop()?;
-            switch::create_marker()?;
-            switch::start_node(&config, &AtomicBool::new(false))?;
-            return Err(MachineError::NoWayBack(error.to_string()));
-        }
+    let state = if has_taken_over() {
+        leave_node(journal)?
     } else {
-        return_to_influxdb(journal)?;
-    }
+        return_to_influxdb(journal).map_err(unfinished)?
+    };
+    clean_up(journal).map_err(unfinished)?;
 
-    clean_up(journal)?;
-    print("InfluxDB runs again, and the node's settings are as before the takeover.\n");
+    let state = match state {
+        InfluxDbState::Answers => "InfluxDB runs again.".to_string(),
+        silent @ InfluxDbState::Silent { .. } => silent.to_string(),
+    };
+    print(&format!(
+        "{state} The node's settings are as before the takeover.\n"
+    ));
     Ok(())
 }
 
-fn return_to_influxdb(journal: &Journal) -> Result<(), MachineError> {
+fn leave_node(journal: &Journal) -> Result<InfluxDbState, MachineError> {
+    let config = node_settings::read_config()?;
+    systemd::start_watchdog(journal)?;
+
+    return_to_influxdb(journal).or_else(|error| {
+        journal.influxdb.stop()?;
+        switch::create_marker()?;
+        switch::start_node(&config, &AtomicBool::new(false))?;
+        Err(MachineError::NoWayBack(error.to_string()))
+    })
+}
+
+fn return_to_influxdb(journal: &Journal) -> Result<InfluxDbState, MachineError> {
     Service::node().stop()?;
     // The owner may have disabled it since. A full disk must not keep it from starting now.
     let enabled = journal.influxdb.enable();
@@ -103,18 +146,42 @@ fn return_to_influxdb(journal: &Journal) -> Result<(), MachineError> {
 
     print("Starting InfluxDB.\n");
     journal.influxdb.start()?;
-    let answers = || probe::fetch_status(&journal.influxdb_url, "/ping").is_ok();
-    if !probe::wait_for_answer(&journal.influxdb, answers, |_, waited| waited > PATIENCE)? {
-        warn(&format!(
-            "note: InfluxDB has started, but does not answer at {} yet; watch `journalctl --unit {}`",
-            journal.influxdb_url, journal.influxdb.0
-        ));
-    }
+    let state = wait_for_influxdb(journal)?;
 
     if let Err(error) = systemd::start_in_background(&journal.dependents) {
         warn(&format!("note: {error}"));
     }
-    enabled.and(removed)
+    enabled.and(removed).map(|()| state)
+}
+
+/// The scripts of InfluxData's packages wait for an answer forever, even when `influxd` has exited, so systemd sees no failure.
+fn wait_for_influxdb(journal: &Journal) -> Result<InfluxDbState, MachineError> {
+    let service = &journal.influxdb;
+    let mut last_alive = Duration::ZERO;
+    let mut has_exited = false;
+
+    let answers = probe::wait_for_answer(
+        service,
+        || probe::fetch_status(&journal.influxdb_url, "/ping").is_ok(),
+        |state, waited| {
+            if !state.has_run_its_command() || process::has_influxd(service) {
+                last_alive = waited;
+            }
+            has_exited = waited > last_alive + SCRIPT_PATIENCE;
+            has_exited || waited > PATIENCE
+        },
+    )?;
+
+    if answers {
+        Ok(InfluxDbState::Answers)
+    } else if has_exited {
+        Err(MachineError::StartFailed(service.0.clone()))
+    } else {
+        Ok(InfluxDbState::Silent {
+            url: journal.influxdb_url.clone(),
+            service: service.0.clone(),
+        })
+    }
 }
 
 fn clean_up(journal: &Journal) -> Result<(), MachineError> {
@@ -123,9 +190,13 @@ fn clean_up(journal: &Journal) -> Result<(), MachineError> {
         || NODE_ENTRIES
             .iter()
             .any(|name| !is_vacant(&journal.root.join(name)));
-    if has_data {
-        move_data_aside(journal, &aside)?;
-    }
+    let advice = if has_data {
+        let account = find_account(&Service::node().properties()?)?;
+        move_data_aside(journal, &aside, account)?;
+        messages::way_to_new_points(journal, account)
+    } else {
+        String::new()
+    };
 
     if Path::new(EARLIER_NODE_FILE).symlink_metadata().is_ok() {
         files::rename(Path::new(EARLIER_NODE_FILE), Path::new(NODE_FILE))?;
@@ -143,14 +214,11 @@ fn clean_up(journal: &Journal) -> Result<(), MachineError> {
     journal.influxdb.remove_drop_in()?;
     systemd::reload()?;
 
-    if has_data {
-        print(&messages::way_to_new_points(journal));
-    }
+    print(&advice);
     Journal::remove()
 }
 
-fn move_data_aside(journal: &Journal, aside: &Path) -> Result<(), MachineError> {
-    let account = find_account(&Service::node().properties()?)?;
+fn move_data_aside(journal: &Journal, aside: &Path, account: Account) -> Result<(), MachineError> {
     files::create_directory(aside, 0o700)?;
     lchown(aside, Some(account.user), Some(account.group)).map_err(io_error(aside))?;
 

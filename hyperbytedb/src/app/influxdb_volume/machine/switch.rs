@@ -45,15 +45,19 @@ pub(super) fn run(
     print("Stopping InfluxDB.\n");
     preparation.influxdb.stop()?;
     // A Ctrl-C also ends the processes of the copy, whose failures then say nothing new.
-    let copied = copy_data(preparation, is_cancelled);
-    check_signals()?;
-    let source = copied?;
-
-    write_settings(preparation)?;
-    check_signals()?;
+    let source =
+        copy_data(preparation, is_cancelled).or_else(|error| check_signals().and(Err(error)))?;
 
     // Until the marker exists, an upgrade of its package can start InfluxDB again.
-    check_stands_still(&preparation.influxdb, &source)?;
+    let prepared = write_settings(preparation)
+        .and_then(|()| check_stands_still(&preparation.influxdb, &source))
+        .and_then(|()| check_signals());
+    if let Err(error) = prepared {
+        // Only this process knows that no node has served the copy. What it cannot remove is moved aside on the way back.
+        let _ignored = remove_copy(&preparation.root);
+        return Err(error);
+    }
+
     create_marker()?;
     check_stands_still(&preparation.influxdb, &source)?;
 
@@ -122,6 +126,13 @@ fn copy_data(
     }
     files::remove(target)?;
     Ok(source)
+}
+
+fn remove_copy(root: &Path) -> Result<(), MachineError> {
+    NODE_ENTRIES
+        .iter()
+        .rev()
+        .try_for_each(|name| files::remove(root.join(name)))
 }
 
 fn write_settings(preparation: &Preparation) -> Result<(), MachineError> {

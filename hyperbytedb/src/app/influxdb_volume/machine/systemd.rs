@@ -45,6 +45,14 @@ impl Properties {
         self.get("ActiveState") == "active"
     }
 
+    /// Returns false while the service waits for other units, or runs its `ExecStartPre`.
+    pub fn has_run_its_command(&self) -> bool {
+        matches!(
+            self.get("SubState"),
+            "start" | "start-post" | "running" | "exited"
+        )
+    }
+
     /// Returns true if the service has no process, and no start of it is queued. It may still be about to try again.
     pub fn is_down(&self) -> bool {
         let is_stopped = matches!(self.get("ActiveState"), "inactive" | "failed");
@@ -89,6 +97,11 @@ impl Service {
 
     /// Queues a start.
     pub fn start(&self) -> Result<(), MachineError> {
+        // A start would wait for the end of the pause after the last failure, during which the service counts as down.
+        if self.properties()?.get("SubState") == "auto-restart" {
+            self.stop()?;
+        }
+
         // Earlier failures may have used up the starts that systemd allows. This fails for a unit that has not failed.
         let _ignored = self.control(&["reset-failed"]);
         self.control(&["start", "--no-block"]).map(drop)

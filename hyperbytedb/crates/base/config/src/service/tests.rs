@@ -64,14 +64,14 @@ fn settings_of_1x_come_from_its_last_flag_and_its_variables_and_leave_the_nodes_
 }
 
 #[test]
-fn influxdb_with_tsi1_and_a_linked_database_is_accepted_without_limits() {
+fn influxdb_with_tsi1_and_a_linked_policy_is_accepted_without_limits() {
     let conf = "[data]\ndir = 'data'\nindex-version = 'tsi1'";
     let (_directory, mut process) = process(&[("c", conf)], "influxd -config c");
     let [data, disk] = ["data", "disk"].map(|name| process.resolve(name));
-    fs::create_dir(&data).unwrap();
+    fs::create_dir_all(data.join("db")).unwrap();
     fs::create_dir(&disk).unwrap();
-    std::os::unix::fs::symlink(&disk, data.join("db")).unwrap();
-    process.open_files.push(disk.join("autogen/1/000001.tsm"));
+    std::os::unix::fs::symlink(&disk, data.join("db/autogen")).unwrap();
+    process.open_files.push(disk.join("1/000001.tsm"));
 
     let limits = node_config(&process, "").unwrap().cardinality;
 
@@ -135,6 +135,11 @@ fn settings_that_the_node_cannot_enforce_or_that_name_other_files_are_refused() 
             "[[udp]]\nenabled = true\nbind-address = '127.0.0.1:name'",
             "other",
             "127.0.0.1:name",
+        ),
+        (
+            "[http]\nbind-address = 'db1:8086'",
+            "other",
+            "give it an IP address",
         ),
         ("", "000001.tsm", "its settings name other directories"),
         ("", "other.bolt", "uses another Bolt file"),
