@@ -31,14 +31,16 @@ test('the window follows the shortest range that a script reads', () => {
     'range(start: -30d) |> range(start: -3h)': 60_000,
     'start = -12h\nfrom(bucket: "b") |> range(start)': 120_000,
     'range(start: -1d) // range(start: -1m)': 240_000,
-    'range(start: -1d) |> range(start: today())': 15_000,
-    'range(start: 0)': 15_000,
-    'buckets()': 15_000,
+    'range(start: -1d) |> range(start: today())': 10_000,
+    'range(start: 0)': 10_000,
+    'buckets()': 10_000,
   }
 
   for (const [script, window] of Object.entries(expected)) {
     equal(windowPeriodMs(script, { from: NOW - HOUR_MS, to: NOW }, NOW), window, script)
   }
+  const computed = 'range(start: date.truncate(t: v.timeRangeStart, unit: 1d))'
+  equal(windowPeriodMs(computed, { from: NOW - 720 * HOUR_MS, to: NOW }, NOW), HOUR_MS)
 })
 
 test('variables are found in code and in interpolations, but not in comments, texts or members', () => {

@@ -86,3 +86,23 @@ test('a single value keeps only its newest row, and a table keeps all', () => {
   deepEqual([table.size, newestValue([table])], [1, newest?.value])
   equal(reductionOf({ kind: 'Table' }), undefined)
 })
+
+test('rows of nulls before the first number are spared, but not texts that only a table can show', () => {
+  const reduce = (value: string | null) => {
+    const table = new Table('flux')
+    table.add({ columns: ['_time', '_value'], values: [['2026-01-01T00:00:00Z', value]] })
+    return reducerFor(reductionOf({ kind: 'Xy' }) ?? { showsNewest: false })([table], 100_000)
+  }
+
+  deepEqual([reduce(null), reduce('on')], [new Set(), undefined])
+})
+
+test('two reduced queries of one cell leave room for each other’s lines', () => {
+  const cell = { kind: 'Xy', queries: [{ query: 'first' }, { query: 'second' }] }
+  const first = randomPoints(12, 8000)
+  const second = first.map((point) => ({ ...point, time: point.time + 1 }))
+
+  const results = [first, second].map((points) => ({ table: reduced(cell, points), messages: [] }))
+
+  equal(cellLines(results, lineOptionsOf(cell))?.lines.length, 24)
+})

@@ -232,3 +232,14 @@ test('an axis has its prefix, its suffix and the units of its base', () => {
   equal(legendText(1536, axis({ base: '2', suffix: 'B' })), '1.5KB')
   deepEqual([axis({ domain: [0, 100] }).max, axis({ domain: [5, 5] }).max], [100, undefined])
 })
+
+test('the only line of an InfluxQL cell is named by its tags, or else by its column', () => {
+  const labelFor = (tags: Record<string, string>) => {
+    const table = new Table('influxql')
+    table.add({ name: 'climate', tags, columns: ['time', 'inside'], values: [[at(1), 20]] })
+    const cell = { queries: [{ query: 'SELECT', language: 'influxql' }] }
+    return cellLines([{ table, messages: [] }], lineOptionsOf(cell))?.lines[0]?.label
+  }
+
+  deepEqual([labelFor({}), labelFor({ room: 'kitchen' })], ['inside', 'kitchen'])
+})

@@ -79,8 +79,8 @@ test('formulas are protected in lines that end with CRLF', () => {
 test('the range replaces its variables, but not text or a v of the script', (context) => {
   context.mock.method(Date, 'now', () => 7_200_000)
   const script = 'f(a: v.timeRangeStart, b: v.timeRangeStop, c: r["a"] / v.windowPeriod)'
-  equal(withRange(script, { last: '1h' }, 'flux'), 'f(a: 1970-01-01T01:00:00.000Z, b: now(), c: r["a"] / 15s)')
-  const times = 'f(a: 1970-01-01T00:00:00.000Z, b: 1970-01-01T00:05:00.000Z, c: r["a"] / 15s)'
+  equal(withRange(script, { last: '1h' }, 'flux'), 'f(a: 1970-01-01T01:00:00.000Z, b: now(), c: r["a"] / 10s)')
+  const times = 'f(a: 1970-01-01T00:00:00.000Z, b: 1970-01-01T00:05:00.000Z, c: r["a"] / 10s)'
   equal(withRange(script, { from: 0, to: 300_000 }, 'flux'), times)
   for (const text of [
     '"v.windowPeriod" =~ /v.windowPeriod/ // v.windowPeriod',

@@ -16,6 +16,9 @@ const VARIABLE_PREFIX = 'v.'
 /** Marks the entries of the browser's history whose address has all choices, to tell the Back button from a link. */
 const COMPLETE = 'dashboard visited'
 
+/** The range that the viewer has last picked from the list. */
+let pickedRange: string | undefined
+
 export const dashboardLink = (id: string): string => link('dashboards', { id })
 
 export const chosenRange = ({ range = DEFAULT_RANGE }: Parameters): Range => rangeOf(range) ?? { last: DEFAULT_RANGE }
@@ -32,6 +35,21 @@ export function choose(change: Parameters): void {
   setRoute({ page: 'dashboards', parameters: { ...route.value.parameters, ...change } }, 'pushState', COMPLETE)
 }
 
+export function pickRange(range: Range): void {
+  pickedRange = rangeText(range)
+  choose({ range: pickedRange })
+}
+
+/** A fixed range from a drag or a link is a passing look. If it were remembered, later visits would show old values. */
+function remember(key: string, parameters: Parameters): void {
+  const choices = new URLSearchParams(parameters)
+
+  if ('from' in chosenRange(parameters) && parameters.range !== pickedRange) {
+    choices.set('range', new URLSearchParams(readPreference(key)).get('range') ?? DEFAULT_RANGE)
+  }
+  writePreference(key, choices.toString())
+}
+
 /** Adds to the parameters of a link the choices of the last visit, and remembers the result. */
 export function useRememberedChoices(id: string, given: Parameters): Parameters {
   const key = `dashboard ${id}`
@@ -41,7 +59,7 @@ export function useRememberedChoices(id: string, given: Parameters): Parameters 
   }, [id, key, given])
 
   useLayoutEffect(() => {
-    writePreference(key, new URLSearchParams(parameters).toString())
+    remember(key, parameters)
     // The user may have left the page since it was drawn.
     const isCurrent = route.value.parameters === given
     if (isCurrent && parameters !== given) setRoute({ page: 'dashboards', parameters }, 'replaceState', COMPLETE)
@@ -51,6 +69,16 @@ export function useRememberedChoices(id: string, given: Parameters): Parameters 
 }
 
 export const chooseVariable = (name: string, label: string): void => choose({ [VARIABLE_PREFIX + name]: label })
+
+/** Makes guessed labels the viewer's choices, so that a refresh neither repeats the search nor ends it elsewhere. */
+export function useKeptGuesses(parameters: Parameters, guesses: [name: string, label: string][]): void {
+  useLayoutEffect(() => {
+    if (guesses.length === 0 || route.value.parameters !== parameters) return
+
+    const change = Object.fromEntries(guesses.map(([name, label]) => [VARIABLE_PREFIX + name, label]))
+    setRoute({ page: 'dashboards', parameters: { ...parameters, ...change } }, 'replaceState', COMPLETE)
+  })
+}
 
 /** The address of a cell's query on the Query page, with the values that its variables have now. */
 export function queryLink({ query, language, database, retentionPolicy, values }: QueryRequest, range: Range): string {

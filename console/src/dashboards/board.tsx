@@ -3,7 +3,7 @@ import type { JSX } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { rangeOf, rangeText } from '../influxql/range'
 import { link } from '../route'
-import { choose, chosenLabels, chosenRange, queryLink } from './address'
+import { choose, chosenLabels, chosenRange, queryLink, useKeptGuesses } from './address'
 import { Cell } from './cell'
 import { type CellEdits, CellMenu } from './cell-menu'
 import { Controls, VariableNotices } from './controls'
@@ -61,6 +61,7 @@ export function Board({ dashboard, parameters, onEdit }: Props): JSX.Element {
       queriesOf(cell).map((query) => variables.request({ ...query, reduction: reductionOf(cell) }))
     return { variables, requests: cells.map(requestsOf) }
   })
+  useKeptGuesses(parameters, variables.guesses)
 
   const change = (index: number, options: DashboardCell): void =>
     onEdit?.(cells.map((cell, at) => (at === index ? { ...cell, ...options } : cell)))

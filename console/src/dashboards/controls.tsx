@@ -3,9 +3,9 @@ import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { useAutoRefresh } from '../auto-refresh'
 import { RangeSelect, REFRESH_INTERVALS, RefreshSelect, ZoneSelect } from '../explorer/time-controls'
-import { type Range, rangeText } from '../influxql/range'
+import type { Range } from '../influxql/range'
 import { setZone } from '../time/zone'
-import { choose, chooseVariable } from './address'
+import { choose, chooseVariable, pickRange } from './address'
 import type { QueryQueue } from './queries/queue'
 import type { Choices, Outcome } from './queries/variables'
 
@@ -39,19 +39,24 @@ function VariableSelect({ name, outcome }: { name: string; outcome: Outcome<Choi
 
 /** Says once what is wrong with each variable, so that the cells need not repeat it. */
 export function VariableNotices({ variables }: { variables: Map<string, Outcome<Choices>> }): JSX.Element {
-  const notices = [...variables].flatMap(([name, outcome]) => {
-    if ('failure' in outcome) return [outcome.failure]
-    if (!('ready' in outcome) || outcome.ready.missingLabel === undefined) return []
-
-    const { missingLabel, chosen } = outcome.ready
-    return [`The variable “${name}” has no value “${missingLabel}”, so “${chosen.label}” is shown.`]
-  })
+  const failures = [...variables.values()].flatMap((outcome) => ('failure' in outcome ? [outcome.failure] : []))
+  const replaced = [...variables].flatMap(([name, outcome]) =>
+    'ready' in outcome && outcome.ready.missingLabel !== undefined ? [{ name, ...outcome.ready }] : [],
+  )
 
   return (
     <div role="status">
-      {[...new Set(notices)].map((notice) => (
-        <p key={notice} class="doubtful lead variable-notice">
-          {notice}
+      {[...new Set(failures)].map((failure) => (
+        <p key={failure} class="doubtful lead variable-notice">
+          {failure}
+        </p>
+      ))}
+      {replaced.map(({ name, missingLabel, chosen }) => (
+        <p key={name} class="doubtful lead variable-notice">
+          The variable “{name}” has no value “{missingLabel}”, so “{chosen.label}” is shown.{' '}
+          <button type="button" onClick={() => chooseVariable(name, chosen.label)}>
+            Keep it
+          </button>
         </p>
       ))}
     </div>
@@ -74,7 +79,7 @@ export function Controls({ variables, range, refresh = '', queue }: Props): JSX.
       {[...variables].map(([name, outcome]) => (
         <VariableSelect key={name} name={name} outcome={outcome} />
       ))}
-      <RangeSelect range={range} isUsed onChange={(chosen) => choose({ range: rangeText(chosen) })} />
+      <RangeSelect range={range} isUsed onChange={pickRange} />
       <ZoneSelect onChange={setZone} />
       <RefreshSelect seconds={refresh} onChange={(seconds) => choose({ refresh: seconds })} />
       <button type="button" onClick={() => void queue.refresh()}>

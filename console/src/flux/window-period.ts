@@ -10,7 +10,6 @@ export interface Bounds {
 
 const HOUR_MS = 60 * MINUTE_MS
 const WINDOWS_PER_RANGE = 360
-const UNKNOWN_RANGE_WINDOW_MS = 15_000
 
 /** The windows of the ranges that InfluxDB's menu offers. */
 const FIXED_WINDOWS_MS = new Map([
@@ -95,11 +94,14 @@ class RangeReader {
   }
 }
 
-/** The window in milliseconds. Of several ranges, the shortest counts. */
+/** The window in milliseconds. Of several ranges, the shortest counts, and the chosen range stands in for an unknown one. */
 export function windowPeriodMs(script: string, dashboard: Bounds, now: number): number {
-  const lengths = new RangeReader(script, dashboard, now).ranges().map(({ from, to }) => to - from)
-  const shortest = Math.min(...lengths.filter((length) => length > 0 || Number.isNaN(length)))
-  if (!Number.isFinite(shortest)) return UNKNOWN_RANGE_WINDOW_MS
+  const chosenLength = dashboard.to - dashboard.from
+  const lengths = new RangeReader(script, dashboard, now)
+    .ranges()
+    .map(({ from, to }) => (Number.isNaN(to - from) ? chosenLength : to - from))
+    .filter((length) => length > 0)
+  const shortest = lengths.length > 0 ? Math.min(...lengths) : chosenLength
 
   return FIXED_WINDOWS_MS.get(shortest) ?? Math.max(1, Math.round(shortest / WINDOWS_PER_RANGE))
 }

@@ -1,9 +1,9 @@
 /** Chooses the rows that a cell keeps of a large answer, so that it shows the same as with all of them. */
-import { isNumber, VALUES_MAX } from '../../result/lines'
+import { isNumber, LINES_MAX, VALUES_MAX } from '../../result/lines'
 import type { Reducer } from '../../result/run'
 import type { Table } from '../../result/table'
 import type { Cell } from '../../server/query'
-import { type DashboardCell, isChart, isSingleValue, isStack, kindOf } from '../document'
+import { type DashboardCell, isChart, isSingleValue, isStack, kindOf, queriesOf } from '../document'
 import { type LineOptions, type LineSource, lineOptionsOf, lineSources } from '../views/cell-lines'
 import { findNewest } from '../views/newest-value'
 
@@ -13,7 +13,7 @@ const SLOTS_MAX = 4096
 /** What a cell draws of its rows. */
 export interface Reduction {
   showsNewest: boolean
-  lines?: LineOptions & { isStacked: boolean }
+  lines?: LineOptions & { isStacked: boolean; queryCount: number }
 }
 
 /** The values of one column, with their rows and times. */
@@ -36,7 +36,8 @@ export function reductionOf(cell: DashboardCell): Reduction | undefined {
   if (isSingleValue(cell)) return { showsNewest: true }
   if (!isChart(cell)) return undefined
 
-  return { showsNewest: kindOf(cell) !== 'Xy', lines: { ...lineOptionsOf(cell), isStacked: isStack(cell) } }
+  const lines = { ...lineOptionsOf(cell), isStacked: isStack(cell), queryCount: queriesOf(cell).length || 1 }
+  return { showsNewest: kindOf(cell) !== 'Xy', lines }
 }
 
 function tracksOf({ series, timePlace, columns }: LineSource): Track[] {
@@ -101,13 +102,16 @@ export function reducerFor({ showsNewest, lines }: Reduction): Reducer {
     if (!lines) return new Set()
 
     const tracks = tables.flatMap((table) => lineSources(table, lines)).flatMap(tracksOf)
-    if (tracks.length === 0) return undefined
+    // Values that give no line can still be shown as a table, but rows of nulls may come before those with numbers.
+    if (tracks.length === 0) return findNewest(tables) ? undefined : new Set()
 
     const span = spanMs(tracks)
     while (slotMs * SLOTS_MAX < span) slotMs *= 2
 
-    // A chart has room for only so many values, and each line has one for the time of each row.
-    const room = Math.min(rowsMax, VALUES_MAX / tracks.length)
+    // A chart has room for only so many values, and each line has one for the time of each row of each query. The
+    // cell's other queries may be as large as this one.
+    const lineCount = Math.max(tracks.length, Math.min(tracks.length * lines.queryCount, LINES_MAX))
+    const room = Math.min(rowsMax, VALUES_MAX / lineCount / lines.queryCount)
     for (;;) {
       const kept = new Set(tracks.flatMap((track) => outline(track, slotMs, lines.isStacked)))
       if (kept.size < room || slotMs > span) return kept

@@ -68,6 +68,8 @@ function labelled(all: Choice[], label: string | undefined, definition: Variable
 export class Variables {
   /** The variables that have been asked for. */
   readonly resolved = new Map<string, Outcome<Choices>>()
+  /** The buckets that nobody has asked for, but with which all the variables that use them have values. */
+  readonly guesses: [name: string, label: string][] = []
   private readonly resolving: string[] = []
 
   constructor(
@@ -127,13 +129,13 @@ export class Variables {
     const matches = wanted.map((label) => labelled(all, label, definition))
     const match = matches.find((choice) => choice)
 
-    const chosen = match ? { ready: match } : this.defaultChoice(definition, all)
+    const chosen = match ? { ready: match } : this.defaultChoice(definition, all, wanted.length > 0)
     if (!('ready' in chosen)) return chosen
     return { ready: { all, chosen: chosen.ready, missingLabel: matches[0] ? undefined : wanted[0] } }
   }
 
   /** The first choice. Of buckets, it is the first one with which the most other variables have values. */
-  private defaultChoice(definition: Variable, all: Choice[]): Outcome<Choice> {
+  private defaultChoice(definition: Variable, all: Choice[], isReplacement: boolean): Outcome<Choice> {
     const { name } = definition
     const [first] = all
     if (!first) return { failure: `The variable “${name}” has no values.` }
@@ -154,6 +156,10 @@ export class Variables {
       const readyCount = outcomes.filter((outcome) => 'ready' in outcome).length
       if (readyCount > best.readyCount) best = { choice, readyCount }
       if (readyCount === users.length) break
+    }
+
+    if (!isReplacement && users.length > 0 && best.readyCount === users.length) {
+      this.guesses.push([name, best.choice.label])
     }
     return { ready: best.choice }
   }

@@ -36,6 +36,8 @@ export interface LineSource {
 interface NamedLine extends Pick<Line, 'times' | 'values'> {
   /** The parts of its name, by what they are. */
   nameParts: Map<string, string>
+  /** Its name if nothing tells it from other lines. */
+  plainName: string
 }
 
 /** The measurement and the field apart, so that a measurement which all lines share can be left out. */
@@ -96,9 +98,14 @@ const tagText = (key: string, value: string): string =>
 function namedLines({ series, timePlace, columns }: LineSource, result: Result): NamedLine[] {
   const tags = Object.entries(series.tags).map(([key, value]): [string, string] => [`tag ${key}`, tagText(key, value)])
 
+  // In Flux, the column is always `_value`. In the other languages, the query's author has chosen the tags and the column.
+  const isFlux = result.table.language === 'flux'
+  const plainName = isFlux ? new Map(quantityParts(series)).get('quantity') : tags.map(([, text]) => text).join(', ')
+
   return linesOf({ ...series, places: new Map(columns) }, timePlace).map(({ times, values, column }) => ({
     times,
     values,
+    plainName: plainName || column,
     nameParts: new Map([['result', result.name ?? ''], ...quantityParts(series), ...tags, ['column', column]]),
   }))
 }
@@ -108,9 +115,9 @@ function labelsOf(lines: NamedLine[]): string[] {
   const differs = (key: string): boolean => new Set(lines.map(({ nameParts }) => nameParts.get(key))).size > 1
   const counts = new Map<string, number>()
 
-  return lines.map(({ nameParts }) => {
+  return lines.map(({ nameParts, plainName }) => {
     const distinctive = [...nameParts].filter(([key, part]) => part && differs(key)).map(([, part]) => part)
-    const label = distinctive.join(', ') || nameParts.get('quantity') || (nameParts.get('column') ?? '')
+    const label = distinctive.join(', ') || plainName
     const count = (counts.get(label) ?? 0) + 1
 
     counts.set(label, count)

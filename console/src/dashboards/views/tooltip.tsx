@@ -8,7 +8,8 @@ import { counted, px } from '../../format'
 import { wallClock } from '../../time/zone'
 import { readingsAt } from './readings'
 
-const ROWS_MAX = 10
+/** On a phone, more rows would cover the chart. */
+const ROWS_MAX = { mouse: 10, touch: 3 }
 const SCREEN_MARGIN_PX = 4
 /** The distance from a mouse's pointer, and from a finger, which covers more. */
 const OFFSET_PX = { mouse: 14, touch: 40 }
@@ -85,7 +86,8 @@ function Values({ drawn: { plot, settings }, pointer }: { drawn: DrawnPlot; poin
   // The plot's own data has the heights of a stack.
   const distance = ({ line, point }: { line: number; point: number }): number =>
     Math.abs(area.top + plot.valToPos(plot.data[line + 1]?.[point] ?? 0, 'y') - pointer.y)
-  const nearest = [...readings.points].sort((a, b) => distance(a) - distance(b)).slice(0, ROWS_MAX)
+  const rowsMax = pointer.isTouch ? ROWS_MAX.touch : ROWS_MAX.mouse
+  const nearest = [...readings.points].sort((a, b) => distance(a) - distance(b)).slice(0, rowsMax)
   const omittedCount = readings.points.length - nearest.length
 
   return (

@@ -232,6 +232,34 @@ export function dashboard_opens_as_it_was_left_unless_a_link_says_otherwise_and_
     await go(page, 'dashboards', { id, 'v.room': 'shed' })
     await page.getByText('has no value “shed”, so “hall” is shown').waitFor()
     await eventually(choices, ['hall', '24h'])
+    await button(page, 'Keep it').click()
+    await eventually(() => page.getByText('has no value “shed”').count(), 0)
+
+    await go(page, 'dashboards', { id, range: '1000-2000' })
+    await eventually(choices, ['hall', '1000-2000'])
+    await go(page, 'dashboards', { id })
+    await eventually(choices, ['hall', '24h'])
+  })
+}
+
+export function guessed_bucket_becomes_the_viewers_choice(browser, node) {
+  const variables = [
+    {
+      name: 'bucket',
+      type: 'query',
+      query: 'import "array"\n// buckets()\narray.from(rows: [{_value: "a"}, {_value: "b"}])',
+    },
+    {
+      name: 'host',
+      type: 'query',
+      query: 'import "array"\narray.from(rows: [{_value: "b"}]) |> filter(fn: (r) => r._value == v.bucket)',
+    },
+  ]
+  const charts = inRows([cellWith('Xy', 'one', reading('m', '|> filter(fn: (r) => r.host == v.host)'))])
+
+  return withOpenDashboard(browser, node, [`m v=1 ${ago(60)}`], { charts, variables }, async (page, open) => {
+    await open()
+    await eventually(() => page.url().includes('v.bucket=b'), true)
   })
 }
 

@@ -361,6 +361,62 @@ fn dashboard_gets_the_latest_variables_of_earlier_commands_and_an_undefined_one_
         export.contains("south") && !export.contains("north"),
         "{export}"
     );
+
+    // Other values in the store do not make the same file another dashboard.
+    let output = run(
+        &sandbox,
+        &node,
+        "influx apply -f north.json -q; influx apply -f plant.json",
+    );
+    assert!(output.contains("exists already"), "{output}");
+}
+
+#[test]
+fn token_for_buckets_applies_them_beside_an_unused_variable_and_an_empty_export_replaces_no_file() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    let site = resource(
+        "Variable",
+        "site",
+        json!({"type": "constant", "values": ["north"]}),
+    );
+    write_file(&sandbox, "site.json", &site);
+    write_file(
+        &sandbox,
+        "bran.json",
+        &resource("Bucket", "bran", json!({})),
+    );
+    write_file(&sandbox, "all.yml", &"yesterday");
+    let created = run(
+        &sandbox,
+        &node,
+        "influx auth create --read-buckets --write-buckets --read-orgs --json",
+    );
+    let created: Value = serde_json::from_str(&created).unwrap();
+    let with_token = |command: &str| format!("influx {command} --token {}", created["token"]);
+
+    let output = run_loudly(
+        &sandbox,
+        &node,
+        &with_token("apply -f site.json -f bran.json"),
+    );
+    assert!(
+        output.contains("is left out") && output.contains("was created"),
+        "{output}"
+    );
+    assert_failure(
+        &mut script(&sandbox, &node, &with_token("apply -f site.json")),
+        1,
+        "write:dashboards",
+    );
+
+    let export = with_token("export all --filter kind=Dashboard -f all.yml");
+    assert_failure(
+        &mut script(&sandbox, &node, &export),
+        1,
+        "nothing was written",
+    );
+    assert_eq!(run(&sandbox, &node, "cat all.yml"), "yesterday");
 }
 
 #[test]

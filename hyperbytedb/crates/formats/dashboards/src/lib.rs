@@ -8,6 +8,7 @@ mod completion;
 mod dashboard;
 mod documents;
 mod export;
+mod script_code;
 mod spare_variables;
 mod template;
 mod variables;

@@ -6,6 +6,7 @@ use std::ops::Range;
 use serde_json::Value;
 
 use crate::dashboard::is_flux;
+use crate::script_code::{BLANK, blank_all_but_code};
 use crate::{Dashboard, text};
 
 /// These members of `v` stand for the time range, and need no definition.
@@ -60,13 +61,32 @@ pub fn undefined_variables(dashboard: &Dashboard) -> BTreeSet<&str> {
         .filter(|query| is_flux(query))
         .map(|query| text(&query["query"]))
         .filter(|script| !assigns_v(script))
-        .flat_map(str::lines)
-        .filter(|line| !line.trim_start().starts_with("//"))
-        .flat_map(used_names)
+        .flat_map(needed_names)
         .filter(|name| {
             !name.is_empty() && !RANGE_NAMES.contains(name) && !defined.contains_key(name)
         })
         .collect()
+}
+
+/// Like [`used_names`], but without comments and texts, and without any name if a function has a parameter `v`.
+fn needed_names(script: &str) -> Vec<&str> {
+    let code = blank_all_but_code(script);
+    if has_parameter_v(&code) {
+        return Vec::new();
+    }
+
+    // The name in `v["name"]` is a text itself, so what stands before it decides.
+    name_places(script)
+        .filter(|place| code.as_bytes()[place.start - 1] != BLANK)
+        .map(|place| &script[place])
+        .collect()
+}
+
+fn has_parameter_v(code: &str) -> bool {
+    code.match_indices("=>")
+        .filter_map(|(end, _)| code[..end].trim_end().strip_suffix(')')?.rsplit_once('('))
+        .flat_map(|(_, parameters)| parameters.split(','))
+        .any(|parameter| parameter.split('=').next().map(str::trim) == Some("v"))
 }
 
 /// Every name that a dashboard defines or seems to use.
@@ -174,5 +194,14 @@ mod tests {
             used_names(script).collect::<Vec<_>>(),
             ["a", "b c", "größe"]
         );
+    }
+
+    #[test]
+    fn names_in_comments_texts_and_patterns_or_of_a_parameter_are_not_needed() {
+        let script = r#"f(a: "http://v.no \" ü ${v.one} v.no", b: r.x =~ /v.no"\//, c: v["two"]) // was v.no
+            v.three"#;
+
+        assert_eq!(needed_names(script), ["one", "two", "three"]);
+        assert!(needed_names("f = (tables=<-, v) => v.x").is_empty());
     }
 }

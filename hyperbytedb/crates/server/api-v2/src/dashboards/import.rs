@@ -32,6 +32,8 @@ pub(crate) fn import(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     let stored_variables = Template::of_variables(node.dashboards.variables()?);
     let dashboards = gather_dashboards(&template, slice::from_ref(&stored_variables))
         .map_err(|cause| refusal(cause.to_string()))?;
+    let as_in_file =
+        gather_dashboards(&template, &[]).map_err(|cause| refusal(cause.to_string()))?;
     let spare = SpareVariables::find(slice::from_ref(&template), &dashboards);
     if dashboards.len().max(spare.valid.len()) > MAX_IMPORTED_RESOURCES {
         return Err(refusal(format!(
@@ -41,9 +43,11 @@ pub(crate) fn import(node: &Management, request: &ApiRequest) -> Result<ApiRespo
 
     let mut namesakes = find_namesakes(node, request, &dashboards)?;
     let mut results = Vec::new();
-    for dashboard in dashboards {
+    for (dashboard, as_in_file) in dashboards.into_iter().zip(&as_in_file) {
         let others = namesakes.entry(dashboard.name.clone()).or_default();
-        results.push(import_dashboard(node, &writer, dashboard, others)?);
+        results.push(import_dashboard(
+            node, &writer, dashboard, as_in_file, others,
+        )?);
     }
     let variables = import_variables(&writer, &spare.valid, &stored_variables)?;
 
@@ -80,11 +84,15 @@ fn import_dashboard(
     node: &Management,
     writer: &Writer<'_>,
     dashboard: Dashboard,
+    as_in_file: &Dashboard,
     namesakes: &mut Vec<(ResourceId, Dashboard)>,
 ) -> Result<Value, ApiError> {
     let completed = dashboard.completed();
     let entry = |id: ResourceId, outcome: ImportOutcome| json!({"id": id, "name": completed.name, "outcome": outcome, "undefinedVariables": undefined_variables(&completed)});
-    if let Some((id, _)) = namesakes.iter().find(|(_, other)| *other == completed) {
+    if let Some((id, _)) = namesakes
+        .iter()
+        .find(|(_, other)| is_earlier_import(other, &completed, as_in_file))
+    {
         return Ok(entry(*id, ImportOutcome::Unchanged));
     }
 
@@ -99,6 +107,27 @@ fn import_dashboard(
     let entry = entry(id, outcome);
     namesakes.push((id, completed));
     Ok(entry)
+}
+
+/// Returns true if `stored` equals `imported`, or differs only in the variables that the file has left to the node. Other templates
+/// may have replaced those since. It does not count if it lacks one that it needs and that the node now has.
+fn is_earlier_import(stored: &Dashboard, imported: &Dashboard, as_in_file: &Dashboard) -> bool {
+    let own = by_name(&as_in_file.variables);
+    let mut from_node = by_name(&imported.variables);
+    from_node.retain(|name, _| !own.contains_key(name));
+
+    let without_those = |dashboard: &Dashboard| {
+        let mut dashboard = dashboard.clone();
+        dashboard.variables.retain(|variable| {
+            !from_node.contains_key(variable["name"].as_str().unwrap_or_default())
+        });
+        dashboard
+    };
+    stored.charts == imported.charts
+        && without_those(stored) == without_those(imported)
+        && undefined_variables(stored)
+            .iter()
+            .all(|name| !from_node.contains_key(name))
 }
 
 /// Stores variables for later dashboards. Replacing one changes no dashboard, since each has its own copy.

@@ -7,7 +7,8 @@ mod remote;
 use std::io::{self, IsTerminal};
 
 use api_types::{Bucket, BucketList, Task, TaskList};
-use client::output::{escape_line, format_count, print, print_json, warn};
+use client::connection::ConnectionError;
+use client::output::{CommandError, escape_line, format_count, print, print_json, warn};
 use dashboards::{Dashboard, Export, ImportOutcome, Resource, to_template};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -130,11 +131,7 @@ fn apply(call: &Call<'_>) -> Result {
     }
     for variable in &plan.variables {
         let applied = apply_variable(call, variable);
-        record(
-            applied.unwrap_or_else(|error| {
-                Applied::failed("Variable", variable_name(variable), &error)
-            }),
-        );
+        record(applied.unwrap_or_else(|error| report_unstored(&plan, variable, &error)));
     }
     for bucket in &plan.buckets {
         let applied = apply_bucket(call, bucket);
@@ -275,6 +272,28 @@ fn apply_variable(call: &Call<'_>, variable: &Value) -> Result<Applied> {
     } = import(call, &template.resources)?;
 
     Ok(imported.report("Variable", variable_name(variable)))
+}
+
+/// An unused variable that the node rejects does not fail a command whose purpose is something else, since a token for buckets
+/// and a node of an earlier release reject them all.
+fn report_unstored(plan: &Plan, variable: &Value, error: &CommandError) -> Applied {
+    let name = variable_name(variable);
+    let mut cause = error.to_string();
+    if cause.contains("it has no dashboard") {
+        cause = "the node stores no variables until it is upgraded".to_string();
+    }
+
+    let has_only_variables =
+        plan.dashboards.is_empty() && plan.buckets.is_empty() && plan.tasks.is_empty();
+    if has_only_variables || !matches!(error.downcast_ref(), Some(ConnectionError::Rejected(_))) {
+        return Applied::failed("Variable", name, &cause);
+    }
+
+    let message = format!(
+        "is left out, because no dashboard of this command uses it, and it cannot be stored: {}",
+        cause.trim_end()
+    );
+    Applied::new("Variable", name, Outcome::LeftOut, message)
 }
 
 fn apply_bucket(call: &Call<'_>, bucket: &PlannedBucket) -> Result<Applied> {

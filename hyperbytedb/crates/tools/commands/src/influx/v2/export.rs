@@ -77,12 +77,23 @@ fn export_all(call: &Call<'_>) -> Result {
     let mut variables = Vec::new();
     if kinds.contains(&"Variable") {
         let path = in_organization(&format!("{DASHBOARDS}/variables"));
-        variables = call.get::<VariableList>(&path)?.variables;
+        variables = match call.get::<VariableList>(&path) {
+            Ok(list) => list.variables,
+            // A node of an earlier release takes the last word of the path for an id, and has only the variables of dashboards.
+            Err(error) if error.to_string().contains("id must have a length") => Vec::new(),
+            Err(error) => return Err(error),
+        };
     }
     let mut dashboards = Vec::new();
     if kinds.contains(&"Dashboard") || kinds.contains(&"Variable") {
         for listed in fetch_list(call, &[])? {
-            dashboards.extend(fetch_dashboard(call, text(&listed, "id"))?);
+            let id = text(&listed, "id");
+            match text(&listed, "damaged") {
+                "" => dashboards.extend(fetch_dashboard(call, id)?),
+                cause => warn(&format!(
+                    "warning: the dashboard {id} is left out, because it is damaged: {cause}"
+                )),
+            }
         }
     }
 
@@ -108,6 +119,10 @@ fn export_all(call: &Call<'_>) -> Result {
         }
     }
 
+    // `apply` refuses an empty file, which must not replace yesterday's.
+    if export.resources.is_empty() {
+        return Err("nothing was written, because the node has no such resources, or the token may read none of them".into());
+    }
     write(call, export)
 }
 
