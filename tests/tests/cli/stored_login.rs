@@ -90,7 +90,7 @@ const INFLUX_COMMANDS: &str = "
 
 /// As [`SUBCOMMANDS`], for the `influx` of 2.x. They leave the node ready for another round.
 #[rustfmt::skip]
-const INFLUX_SUBCOMMANDS: [(&str, &str); 56] = [
+const INFLUX_SUBCOMMANDS: [(&str, &str); 57] = [
     ("ping", ""),
     ("org list", ""),
     ("bucket create", "--name b >bucket"),
@@ -135,6 +135,7 @@ const INFLUX_SUBCOMMANDS: [(&str, &str); 56] = [
     ("apply", "<<<'{apiVersion: influxdata.com/v2alpha1, kind: Dashboard, metadata: {name: plant}}'"),
     ("dashboards", "| grep plant"),
     ("export", "--dashboard-names plant"),
+    ("export all", "| grep plant"),
     ("secret update", "--key k --value v"),
     ("secret list", ""),
     ("secret delete", "--key k"),
