@@ -5,10 +5,14 @@ const BAR_SHARE = 0.8
 /** A single bar has no distance to go by. */
 const MAX_WIDTH_PX = 60
 
+export function usualDistanceOf(times: Float64Array): number | undefined {
+  const distances = times.slice(1).map((time, previous) => time - (times[previous] ?? time))
+  return distances.sort()[distances.length >> 1]
+}
+
 /** uPlot's own bars all fit the shortest distance between points, which is often that of the last, unfinished window. */
 export function barPaths(times: Float64Array): uPlot.Series.PathBuilder {
-  const distances = times.slice(1).map((time, previous) => time - (times[previous] ?? time))
-  const usualDistance = distances.sort()[distances.length >> 1] ?? Number.MAX_SAFE_INTEGER
+  const usualDistance = usualDistanceOf(times) ?? Number.MAX_SAFE_INTEGER
 
   return (plot, line) => {
     const x = (time: number): number => plot.valToPos(time, 'x', true)

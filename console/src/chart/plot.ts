@@ -1,8 +1,8 @@
 /** Draws one chart with uPlot. */
 import uPlot from 'uplot'
 import type { Lines, Value } from '../result/lines'
-import { wallClock, type Zone, zoneName } from '../time/zone'
-import { barPaths } from './bar-paths'
+import { DAY_MS, wallClock, type Zone, zoneName } from '../time/zone'
+import { barPaths, usualDistanceOf } from './bar-paths'
 import { legendValue, timeLabels, valueLabels } from './labels'
 import { isDrawable, type Segment, segments, stacked } from './layout'
 import { legendName, sharedLength } from './legend'
@@ -10,6 +10,8 @@ import { legendName, sharedLength } from './legend'
 export interface TimeAxis {
   /** The range that the axis must cover, even where it has no points. */
   span?: { from: number; to: number }
+  /** The start of the day, week or month that is still running. */
+  runningSince?: number
   /** Receives the range that the user has dragged over. Without it, dragging zooms the chart. */
   onRange?(from: number, to: number): void
   /** Called on a double click, which undoes the zoom. */
@@ -144,6 +146,34 @@ function drawThreshold(plot: uPlot, threshold: number, isDark: boolean): void {
   context.restore()
 }
 
+export const UNFINISHED_REMARK = 'The shaded period is still running.'
+
+export const endsUnfinished = ({ times, runningSince }: Pick<PlotSettings, 'times' | 'runningSince'>): boolean =>
+  runningSince !== undefined && (times.at(-1) ?? Number.NEGATIVE_INFINITY) >= runningSince
+
+/** Shades the surroundings of the last point. */
+function drawUnfinished({ ctx: context, bbox, valToPos }: uPlot, { times, isDark }: PlotSettings): void {
+  const last = times.at(-1) ?? 0
+  const reach = (last - (times.at(-2) ?? last - DAY_MS)) / 2
+  const left = Math.max(valToPos(last - reach, 'x', true), bbox.left)
+  const right = Math.min(valToPos(last + reach, 'x', true), bbox.left + bbox.width)
+
+  context.save()
+  context.fillStyle = isDark ? 'rgb(255 255 255 / 0.16)' : 'rgb(120 120 120 / 0.2)'
+  context.fillRect(left, bbox.top, right - left, bbox.height)
+  context.restore()
+}
+
+/** The ends of the time axis, unless the points decide them. A bar needs room on both sides of its time. */
+function timeBounds({ times, span, hasBars }: PlotSettings): { min: number; max: number } | undefined {
+  const first = times[0] ?? span?.from
+  const last = times.at(-1) ?? span?.to
+  if (first === undefined || last === undefined || !(span || hasBars)) return undefined
+
+  const margin = hasBars ? (usualDistanceOf(times) ?? (span ? (span.to - span.from) / 10 : DAY_MS)) / 2 : 0
+  return { min: Math.min(span?.from ?? first, first - margin), max: Math.max(span?.to ?? last, last + margin) }
+}
+
 /** The ends of a value axis for values between these limits. */
 export const rangeAround = (min: number, max: number): uPlot.Range.MinMax =>
   uPlot.rangeNum(min, max, VALUE_MARGIN, true)
@@ -160,13 +190,12 @@ function plotData({ times, lines, hiddenLines, isStacked }: PlotSettings): uPlot
 }
 
 export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
-  const { times, lines, span, zone, onRange, hiddenLines, isDark } = settings
+  const { lines, zone, onRange, hiddenLines, isDark } = settings
   const threshold =
     settings.threshold !== undefined && isDrawable({ values: [settings.threshold] }) ? settings.threshold : undefined
-  const bounds = span && {
-    min: Math.min(span.from, times[0] ?? span.from),
-    max: Math.max(span.to, times.at(-1) ?? span.to),
-  }
+  const bounds = timeBounds(settings)
+  // Bars are measured from zero.
+  const includedValue = threshold ?? (settings.hasBars ? 0 : undefined)
   const selectRange = (plot: uPlot): void => {
     const { left, width } = plot.select
     if (width < MIN_DRAG_PX) return
@@ -193,7 +222,7 @@ export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
     focus: { alpha: 0.3 },
     scales: {
       x: bounds ? { range: [bounds.min, bounds.max] } : {},
-      y: threshold === undefined ? {} : scaleWith(threshold),
+      y: includedValue === undefined ? {} : scaleWith(includedValue),
     },
     axes: axes(settings),
     series: [
@@ -203,6 +232,7 @@ export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
     hooks: {
       setSelect: [selectRange],
       setSeries: [recordHidden],
+      drawAxes: endsUnfinished(settings) ? [(plot): void => drawUnfinished(plot, settings)] : [],
       draw: threshold === undefined ? [] : [(plot): void => drawThreshold(plot, threshold, isDark)],
     },
   }

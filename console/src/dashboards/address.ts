@@ -7,6 +7,7 @@ import { DEFAULT_RANGE } from '../explorer/query-spec'
 import { type Range, rangeOf, rangeText } from '../influxql/range'
 import { readPreference, writePreference } from '../preferences'
 import { link, route, setRoute } from '../route'
+import type { Dashboard } from './document'
 import { withLiterals } from './queries/references'
 import type { QueryRequest } from './queries/request'
 
@@ -20,6 +21,9 @@ const COMPLETE = 'dashboard visited'
 let pickedRange: string | undefined
 
 export const dashboardLink = (id: string): string => link('dashboards', { id })
+
+/** Adds the dashboard's own range and refresh, unless the viewer has chosen others. */
+export const withOpening = (chosen: Parameters, { opensWith }: Dashboard): Parameters => ({ ...opensWith, ...chosen })
 
 export const chosenRange = ({ range = DEFAULT_RANGE }: Parameters): Range => rangeOf(range) ?? { last: DEFAULT_RANGE }
 
@@ -45,7 +49,9 @@ function remember(key: string, parameters: Parameters): void {
   const choices = new URLSearchParams(parameters)
 
   if ('from' in chosenRange(parameters) && parameters.range !== pickedRange) {
-    choices.set('range', new URLSearchParams(readPreference(key)).get('range') ?? DEFAULT_RANGE)
+    const earlier = new URLSearchParams(readPreference(key)).get('range')
+    if (earlier) choices.set('range', earlier)
+    else choices.delete('range')
   }
   writePreference(key, choices.toString())
 }

@@ -3,7 +3,9 @@ import type { JSX } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { rangeOf, rangeText } from '../influxql/range'
 import { link } from '../route'
-import { choose, chosenLabels, chosenRange, queryLink, useKeptGuesses } from './address'
+import { useShared } from '../shared'
+import { zone } from '../time/zone'
+import { choose, chosenLabels, chosenRange, queryLink, useKeptGuesses, withOpening } from './address'
 import { Cell } from './cell'
 import { type CellEdits, CellMenu } from './cell-menu'
 import { Controls, VariableNotices } from './controls'
@@ -45,10 +47,13 @@ function useZoom(range: string | undefined): { onRange(from: number, to: number)
   }
 }
 
-export function Board({ dashboard, parameters, onEdit }: Props): JSX.Element {
+export function Board({ dashboard, parameters: chosen, onEdit }: Props): JSX.Element {
+  const parameters = withOpening(chosen, dashboard)
   const cells = dashboard.charts
   const queue = useMemo(() => new QueryQueue(runQuery), [])
   const places = useMemo(() => placesOf(cells), [cells])
+  // A range such as Today depends on the zone.
+  useShared(zone)
   const range = chosenRange(parameters)
   const zoom = useZoom(parameters.range)
   const [menu, setMenu] = useState<{ index: number; opener: HTMLElement }>()
@@ -61,7 +66,7 @@ export function Board({ dashboard, parameters, onEdit }: Props): JSX.Element {
       queriesOf(cell).map((query) => variables.request({ ...query, reduction: reductionOf(cell) }))
     return { variables, requests: cells.map(requestsOf) }
   })
-  useKeptGuesses(parameters, variables.guesses)
+  useKeptGuesses(chosen, variables.guesses)
 
   const change = (index: number, options: DashboardCell): void =>
     onEdit?.(cells.map((cell, at) => (at === index ? { ...cell, ...options } : cell)))

@@ -81,7 +81,7 @@ export function Controls({ variables, range, refresh = '', queue }: Props): JSX.
       ))}
       <RangeSelect range={range} isUsed onChange={pickRange} />
       <ZoneSelect onChange={setZone} />
-      <RefreshSelect seconds={refresh} onChange={(seconds) => choose({ refresh: seconds })} />
+      <RefreshSelect seconds={refresh} onChange={(seconds) => choose({ refresh: seconds || 'off' })} />
       <button type="button" onClick={() => void queue.refresh()}>
         Refresh now
       </button>

@@ -33,6 +33,8 @@ export interface Dashboard {
   canWrite: boolean
   charts: DashboardCell[]
   variables: Variable[]
+  /** What is shown to a viewer who has not chosen anything else, as the page's address has it. */
+  opensWith?: { range?: string; refresh?: string }
 }
 
 /** The kinds of cell that are drawn, with their names in the menu. */

@@ -47,7 +47,7 @@ export class DashboardEditor {
     }
   }
 
-  edit(change: Partial<Pick<Dashboard, 'name' | 'charts'>>): void {
+  edit(change: Partial<Pick<Dashboard, 'name' | 'charts' | 'variables' | 'opensWith'>>): void {
     const { dashboard } = this.state.value
     if (!dashboard) return
 

@@ -1,8 +1,8 @@
 /** Turns what the Query page shows into a cell. */
+import { suggestedGeometry } from '../chart/suggestion'
 import { activeSelection } from '../explorer/selection'
 import type { Execution } from '../explorer/session'
 import { usesVariable } from '../influxql/range'
-import { followsSeries, statements } from '../influxql/statements'
 import { languageOf } from '../language'
 import { barsOf } from '../result/bars'
 import { chartOf } from '../result/lines'
@@ -40,7 +40,6 @@ export function newCell(execution: Execution, name: string, kind: Kind): Dashboa
     language,
     ...(language !== 'flux' && { database: spec.db, retentionPolicy: spec.rp }),
   }
-  const isStepped = language === 'influxql' && statements(query.query).some(followsSeries)
 
   return {
     kind,
@@ -49,7 +48,7 @@ export function newCell(execution: Execution, name: string, kind: Kind): Dashboa
     queries: [query],
     // InfluxDB refuses a chart without these.
     axes: [{ name: 'x' }, { name: 'y' }],
-    geom: isStepped ? 'step' : 'line',
+    geom: suggestedGeometry(query.query, language),
     ...(drawing(execution).isRanking && { ranking: true }),
   }
 }

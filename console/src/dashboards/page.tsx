@@ -2,13 +2,14 @@
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
 import { draftOf } from '../drafts'
+import { DEFAULT_RANGE } from '../explorer/query-spec'
 import { Loading } from '../parts/list'
 import { Page } from '../parts/page'
 import { Problem } from '../parts/problem'
 import { go, link } from '../route'
 import { hasStatus } from '../server/request'
 import { useShared } from '../shared'
-import { useRememberedChoices } from './address'
+import { useRememberedChoices, withOpening } from './address'
 import { Board } from './board'
 import { DeleteDialog, RenameDialog } from './dialogs'
 import { type Dashboard, isFlux, queriesOf } from './document'
@@ -55,11 +56,29 @@ function UnsavedEdits({ editor, error }: { editor: DashboardEditor; error: Error
   )
 }
 
-function OpenDashboard(props: {
+interface OpenProps {
   dashboard: Dashboard
   editor: DashboardEditor
   parameters: Record<string, string>
-}): JSX.Element {
+}
+
+function OpeningButton({ dashboard, editor, parameters }: OpenProps): JSX.Element {
+  const { range = DEFAULT_RANGE, refresh = 'off' } = withOpening(parameters, dashboard)
+  const stored = { range: DEFAULT_RANGE, refresh: 'off', ...dashboard.opensWith }
+
+  return (
+    <button
+      type="button"
+      disabled={stored.range === range && stored.refresh === refresh}
+      title="Whoever opens the dashboard for the first time gets this time range and this refresh"
+      onClick={() => editor.edit({ opensWith: { range, refresh } })}
+    >
+      Open with this range
+    </button>
+  )
+}
+
+function OpenDashboard(props: OpenProps): JSX.Element {
   const { dashboard, editor, parameters } = props
   const { saveError, hasEdits } = useShared(editor.state)
   const canEdit = dashboard.canWrite
@@ -79,6 +98,7 @@ function OpenDashboard(props: {
       </button>
       {canEdit && (
         <>
+          <OpeningButton dashboard={dashboard} editor={editor} parameters={parameters} />
           <button type="button" onClick={() => setDialog('rename')}>
             Rename…
           </button>

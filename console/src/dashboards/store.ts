@@ -53,8 +53,11 @@ export async function createDashboard({
   description,
   charts,
   variables,
+  opensWith,
 }: Omit<Dashboard, 'id' | 'revision' | 'canWrite'>): Promise<Dashboard> {
-  return wholeDashboard(await json(PATH, { method: 'POST', body: jsonBody({ name, description, charts, variables }) }))
+  return wholeDashboard(
+    await json(PATH, { method: 'POST', body: jsonBody({ name, description, charts, variables, opensWith }) }),
+  )
 }
 
 /** Fails with status 409 if the node has another revision. */
@@ -65,8 +68,9 @@ export async function replaceDashboard({
   description,
   charts,
   variables,
+  opensWith,
 }: Dashboard): Promise<Dashboard> {
-  const body = jsonBody({ revision, name, description, charts, variables })
+  const body = jsonBody({ revision, name, description, charts, variables, opensWith })
   return wholeDashboard(await json(pathOf(id), { method: 'PUT', body }))
 }
 

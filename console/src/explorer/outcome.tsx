@@ -8,7 +8,7 @@ import { DeleteHint } from '../correction/delete-hint'
 import { ReadingPicker } from '../correction/picker'
 import { AddToDashboardButton } from '../dashboards/add-dialog'
 import { moment } from '../format'
-import { rangeBounds, rangeText, usesVariable } from '../influxql/range'
+import { rangeBounds, rangeText, runningSince, usesVariable } from '../influxql/range'
 import { languageOf } from '../language'
 import { Results } from '../parts/results'
 import type { Progress } from '../result/run'
@@ -40,6 +40,7 @@ function timeAxis({ spec, range, startedAt }: Execution, session: QuerySession):
   if (!uses('$time')) return {}
   return {
     span: uses('$interval') ? rangeBounds(range, startedAt) : undefined,
+    runningSince: runningSince(spec.q ?? '', range, languageOf(spec), startedAt),
     onRange: (from, to): void => void session.zoomIn(rangeText({ from, to })),
     onReset: (): void => void session.zoomOut(),
   }

@@ -4,10 +4,11 @@ import { type Range, rangeOf, rangeText } from '../influxql/range'
 import { Modal } from '../parts/modal'
 import { Problem } from '../parts/problem'
 import { useShared } from '../shared'
+import { PERIODS, periodBounds } from '../time/calendar'
 import { editableTime, parseRange } from '../time/parse'
 import { type Zone, zone, zoneName } from '../time/zone'
 
-const RANGES = new Map([
+const RANGES = new Map<string, string>([
   ['5m', 'Last 5 minutes'],
   ['15m', 'Last 15 minutes'],
   ['1h', 'Last hour'],
@@ -17,6 +18,7 @@ const RANGES = new Map([
   ['30d', 'Last 30 days'],
   ['90d', 'Last 90 days'],
   ['365d', 'Last year'],
+  ...Object.entries(PERIODS).map(([name, { label }]): [string, string] => [name, label]),
   ['all', 'All time'],
 ])
 const CUSTOM = 'custom'
@@ -32,6 +34,7 @@ export const REFRESH_INTERVALS = new Map([
 ])
 
 export function rangeLabel(range: Range, zone: Zone): string {
+  if ('period' in range) return PERIODS[range.period].label
   if ('last' in range) return RANGES.get(range.last) ?? `Last ${range.last}`
   return `${editableTime(range.from, zone)} – ${editableTime(range.to, zone)}`
 }
@@ -73,6 +76,7 @@ export function RangeSelect({ range, isUsed, onChange }: RangeProps & { isUsed: 
 }
 
 function editableEnds(range: Range): [string, string] {
+  if ('period' in range) return editableEnds(periodBounds(range.period, range.timeZone, Date.now()))
   if ('from' in range) return [editableTime(range.from, zone.value), editableTime(range.to, zone.value)]
   return [range.last === 'all' ? '' : `now-${range.last}`, 'now']
 }

@@ -41,7 +41,7 @@ const UNIT_MS = new Map([
 ])
 
 /** NaN for a text that is no duration. */
-function durationMs(text: string): number {
+export function durationMs(text: string): number {
   if (!/^(\d+[a-zµ]+)+$/.test(text)) return Number.NaN
 
   const terms = [...text.matchAll(/(\d+)(\D+)/g)]

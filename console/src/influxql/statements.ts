@@ -31,6 +31,10 @@ export const holdsValues = (statement: Token[]): boolean => hasSequence(statemen
 export const followsSeries = (statement: Token[]): boolean =>
   holdsValues(statement) || hasSequence(statement, ['increase', '('])
 
+/** Whether a statement adds up what a meter has counted, or a rate. */
+export const hasTotals = (statement: Token[]): boolean =>
+  ['increase', 'integral'].some((name) => hasSequence(statement, [name, '(']))
+
 /** Whether a text may have a password, which nothing may keep. Tokens are not used, since they can be misread. */
 export function hasPassword(text: string): boolean {
   const isOneSelect = /^\s*select\b[^;]*;?\s*$/i.test(text)

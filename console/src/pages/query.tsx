@@ -157,6 +157,7 @@ function Settings({
   const chooseZone = (zone: Zone): void => {
     setZone(zone)
     if (selection?.interval === '1d') void session.select({ ...selection, timeZone: zoneName(zone) })
+    else if ('period' in timeRange(draft)) choose({})
   }
   return (
     <div class="tools settings">

@@ -3,8 +3,9 @@ import { useMemo, useState } from 'preact/hooks'
 import { BarChart } from '../chart/bar-chart'
 import { Charts } from '../chart/charts'
 import type { TimeAxis } from '../chart/plot'
+import { type Geometry, suggestedGeometry } from '../chart/suggestion'
 import { count, counted, duration } from '../format'
-import { followsSeries, statements, statementTexts } from '../influxql/statements'
+import { statementTexts } from '../influxql/statements'
 import { barsOf } from '../result/bars'
 import { chartOf } from '../result/lines'
 import { type Progress, type Result, ROWS_MAX, type Run } from '../result/run'
@@ -37,8 +38,11 @@ export function Results({ run, axis, remark, actions }: ResultsProps) {
   const { state, results, error } = progress
   const changes = run.isConfirmed
   const asked = useMemo(() => statementTexts(run.text), [run])
-  const isInfluxql = (run.target.language ?? 'influxql') === 'influxql'
-  const stepped = useMemo(() => (isInfluxql ? statements(run.text).map(followsSeries) : []), [run])
+  const { language = 'influxql' } = run.target
+  const geometries = useMemo(
+    () => (language === 'influxql' ? asked : [run.text]).map((text) => suggestedGeometry(text, language)),
+    [run],
+  )
   return (
     <section aria-label="Results" aria-busy={state === 'running'}>
       <div class="tools summary">
@@ -62,7 +66,7 @@ export function Results({ run, axis, remark, actions }: ResultsProps) {
           isWhole={state !== 'running'}
           hasAllRows={state === 'done' && !progress.isCut && !result.error}
           axis={axis}
-          isStepped={stepped[at]}
+          geometry={geometries[at]}
         />
       ))}
     </section>
@@ -114,10 +118,10 @@ interface AnswerProps {
   /** False if the run was cut, stopped or has failed. */
   hasAllRows: boolean
   axis: TimeAxis
-  isStepped?: boolean
+  geometry?: Geometry
 }
 
-function Answer({ result: { table, messages, error }, statement, isWhole, hasAllRows, axis, isStepped }: AnswerProps) {
+function Answer({ result: { table, messages, error }, statement, isWhole, hasAllRows, axis, geometry }: AnswerProps) {
   const lines = useMemo(() => (isWhole ? chartOf(table, axis.span !== undefined) : undefined), [table, isWhole])
   // A statement that groups by `$interval` asks for a time axis, even if only one interval has points.
   const bars = useMemo(() => (isWhole && !axis.span ? barsOf(table, lines !== undefined) : undefined), [table, isWhole])
@@ -137,7 +141,15 @@ function Answer({ result: { table, messages, error }, statement, isWhole, hasAll
       {bars ? (
         <BarChart bars={bars} />
       ) : (
-        lines && <Charts lines={lines} axis={axis} hasAllRows={hasAllRows} isStepped={isStepped} />
+        lines && (
+          <Charts
+            lines={lines}
+            axis={axis}
+            hasAllRows={hasAllRows}
+            isStepped={geometry === 'step'}
+            hasBars={geometry === 'bar'}
+          />
+        )
       )}
       {table.size > 0 ? (
         <Grid table={table} size={table.size} label={`Rows of ${statement ?? 'the result'}`} />

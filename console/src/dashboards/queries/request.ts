@@ -25,6 +25,8 @@ export interface Answer {
   receivedAt?: number
   /** The dashboard's range when the query ran, if the query reads that range. */
   span?: Bounds
+  /** The start of the day, week or month that was still running then. */
+  runningSince?: number
   error?: Error
   /** Why the node could not replace this answer with a newer one. */
   refreshError?: Error

@@ -1,7 +1,7 @@
 /** Runs one query of a dashboard. Nothing here is confirmed, so the node refuses every change. */
 import { allTimeRange } from '../../explorer/all-time'
 import { assignsV } from '../../flux/syntax'
-import { type Range, rangeBounds, usesVariable, withRange } from '../../influxql/range'
+import { type Range, rangeBounds, runningSince, usesVariable, withRange } from '../../influxql/range'
 import { Run } from '../../result/run'
 import { isFlux } from '../document'
 import { externOf } from './extern'
@@ -42,7 +42,15 @@ export async function runQuery(request: QueryRequest, signal: AbortSignal): Prom
     const { results, isCut, isReduced, error } = run.progress.value
     const refusal = results.find((result) => result.error)?.error
     const receivedAt = Date.now()
-    return { results, isCut, isReduced, receivedAt, span, error: refusal === undefined ? error : new Error(refusal) }
+    return {
+      results,
+      isCut,
+      isReduced,
+      receivedAt,
+      span,
+      runningSince: request.language && span && runningSince(request.query, range, request.language, receivedAt),
+      error: refusal === undefined ? error : new Error(refusal),
+    }
   } catch (error) {
     return { results: [], isCut: false, error: error as Error }
   }

@@ -137,6 +137,7 @@ export function CellChart(props: Props): JSX.Element {
       lines: isStacked ? [...lines.lines].reverse() : lines.lines,
       height: plotHeight(),
       span,
+      runningSince: latest.current.runningSince,
       zone,
       isDark,
       hiddenLines,

@@ -3,7 +3,7 @@ import type { ComponentChildren, JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { BarChart } from '../../chart/bar-chart'
 import { isDrawable } from '../../chart/layout'
-import type { TimeAxis } from '../../chart/plot'
+import { endsUnfinished, type TimeAxis, UNFINISHED_REMARK } from '../../chart/plot'
 import { count, counted } from '../../format'
 import { barsOf } from '../../result/bars'
 import { isNumber } from '../../result/lines'
@@ -95,6 +95,7 @@ function Value(props: DataProps): JSX.Element {
 function Chart(props: DataProps): JSX.Element {
   const { cell, answers, results, tables, isCut, isReduced, isNear, onRange, onReset } = props
   const span = answers.find((answer) => answer.span)?.span
+  const runningSince = answers.find((answer) => answer.runningSince !== undefined)?.runningSince
 
   const { found, drawable, bars } = useMemo(() => {
     const found = cellLines(results, lineOptionsOf(cell))
@@ -116,11 +117,20 @@ function Chart(props: DataProps): JSX.Element {
   const undrawnCount = found.lines.length - drawable.lines.length
   return (
     <>
-      <CellChart lines={drawable} cell={cell} span={span} isNear={isNear} onRange={onRange} onReset={onReset} />
+      <CellChart
+        lines={drawable}
+        cell={cell}
+        span={span}
+        runningSince={runningSince}
+        isNear={isNear}
+        onRange={onRange}
+        onReset={onReset}
+      />
       {kindOf(cell) === 'Single_Stat_Plus_Line' && !isCut && <Value {...props} />}
       <Remark
         texts={[
           isCut && CUT_REMARK,
+          endsUnfinished({ times: drawable.times, runningSince }) && UNFINISHED_REMARK,
           isReduced && isStack(cell) && 'The stack has too many points, so it may lack short peaks.',
           found.isCut && `Only the first ${counted(found.lines.length, 'line')} are drawn.`,
           undrawnCount > 0 && `The chart omits ${counted(undrawnCount, 'line')} with values too large or too small.`,

@@ -1,0 +1,78 @@
+import { deepEqual, equal, match } from 'node:assert/strict'
+import { test } from 'node:test'
+import { suggestedGeometry } from '../src/chart/suggestion'
+import { runningSince, withRange } from '../src/influxql/range'
+import type { Language } from '../src/language'
+import { periodBounds } from '../src/time/calendar'
+import { randomSource } from './random.mjs'
+
+const NOW = Date.parse('2026-03-31T10:00:00Z')
+
+test('today in any zone is exactly the time during which the calendar shows one date', () => {
+  const { below, pick } = randomSource()
+  const zones = ['UTC', 'Europe/Berlin', 'America/Santiago', 'America/Havana', 'Asia/Kathmandu', 'Australia/Lord_Howe']
+  const formats = zones.map((timeZone) => new Intl.DateTimeFormat('en', { timeZone }))
+
+  for (let day = 0; day < 3650; day++) {
+    const format = pick(formats)
+    const now = Date.UTC(2018, 0, day) + below(86_400_000)
+    const { from, to } = periodBounds('today', format.resolvedOptions().timeZone, now)
+    const isToday = [from - 1, from, to - 1, to].map((time) => format.format(time) === format.format(now))
+    deepEqual(isToday, [false, true, true, false], `${now} in ${format.resolvedOptions().timeZone}`)
+  }
+})
+
+test('weeks, months and years around a change of the clocks end at local midnight', () => {
+  const ends = (['this-week', 'this-month', 'last-month', 'this-year'] as const).map((period) =>
+    Object.values(periodBounds(period, 'Europe/Berlin', NOW)).map((time) => new Date(time).toISOString().slice(0, 13)),
+  )
+  deepEqual(ends, [
+    ['2026-03-29T22', '2026-04-05T22'],
+    ['2026-02-28T23', '2026-03-31T22'],
+    ['2026-01-31T23', '2026-02-28T23'],
+    ['2025-12-31T23', '2026-12-31T23'],
+  ])
+})
+
+test('a range until now begins with the first whole period of its statement', (context) => {
+  context.mock.method(Date, 'now', () => NOW)
+  const flux = 'range(start: v.timeRangeStart) |> aggregateWindow(every: 1mo, fn: sum)'
+  const cases: [Language, string, string][] = [
+    ['influxql', '$time GROUP BY time(1d)', '2026-03-24T00:00Z'],
+    ['influxql', "$time GROUP BY time(24h) tz('Europe/Berlin')", '2026-03-23T23:00Z'],
+    ['influxql', '$time GROUP BY time(1w)', '2026-03-19T00:00Z'],
+    ['influxql', '$time GROUP BY time(1w, -3d)', '2026-03-23T00:00Z'],
+    [
+      'sql',
+      "SELECT toStartOfInterval(time, INTERVAL 1 WEEK, 'Asia/Tokyo') WHERE $time GROUP BY 1",
+      '2026-03-22T15:00Z',
+    ],
+    ['sql', "SELECT date_trunc('month', time) WHERE $time GROUP BY 1", '2026-03-01T00:00Z'],
+    ['flux', `option location = timezone.location(name: "Europe/Berlin")\n${flux}`, '2026-02-28T23:00Z'],
+  ]
+
+  for (const [language, text, start] of cases) {
+    const expected = language === 'flux' ? new Date(start).toISOString() : String(Date.parse(start))
+    match(withRange(text, { last: '7d' }, language), new RegExp(expected), text)
+  }
+})
+
+test('fixed times, shorter time buckets and other statements keep their exact start', () => {
+  match(withRange('$time GROUP BY time(1d)', { from: 5, to: 9 }), /^time >= 5ms AND time < 9ms/)
+  match(withRange('$time GROUP BY time(1h); $time GROUP BY time(1d)', { last: '7d' }), /^time >= now\(\) - 7d.*\dms/)
+  match(withRange('SELECT a WHERE $time AND toDate(time) > b GROUP BY a', { last: '7d' }, 'sql'), /now\(\) - INTERVAL/)
+})
+
+test('a day is still running only in a range that reaches the present', () => {
+  const daily = 'GROUP BY time(1d)'
+  equal(runningSince(daily, { last: '7d' }, 'influxql', NOW), Date.parse('2026-03-31'))
+  equal(runningSince(daily, { period: 'last-month', timeZone: 'UTC' }, 'influxql', NOW), undefined)
+})
+
+test('totals are suggested as bars only by days or longer', () => {
+  const texts = ['increase(a) GROUP BY time(1d)', 'increase(a) GROUP BY time(1h)', 'mean(a) GROUP BY time(1d)']
+  deepEqual(
+    texts.map((text) => suggestedGeometry(text, 'influxql')),
+    ['bar', 'step', 'line'],
+  )
+})
