@@ -1,6 +1,6 @@
 import { deepEqual, equal, ok } from 'node:assert/strict'
 import { test } from 'node:test'
-import type { DashboardCell } from '../src/dashboards/document'
+import { type CellModel, readCell } from '../src/dashboards/model'
 import { reducerFor, reductionOf } from '../src/dashboards/queries/reduction'
 import { cellLines, lineOptionsOf } from '../src/dashboards/views/cell-lines'
 import { newestValue } from '../src/dashboards/views/newest-value'
@@ -14,7 +14,7 @@ interface Point {
 }
 
 /** Passes the points through a cell's reducer in batches, as a run does. */
-function reduced(cell: DashboardCell, points: Point[]): Table {
+function reduced(cell: CellModel, points: Point[]): Table {
   const reducer = reducerFor(reductionOf(cell) ?? { showsNewest: false })
   let table = new Table('flux')
 
@@ -52,7 +52,7 @@ function pixels(points: Omit<Point, 'line'>[]): (number | undefined)[][] {
 
 test('reduced random lines have the same outline in each column of pixels as all their points', () => {
   const points = randomPoints(2, 30_000)
-  const cell = { kind: 'Xy' }
+  const cell = readCell({ kind: 'Xy' })
 
   const table = reduced(cell, points)
 
@@ -69,7 +69,7 @@ test('reduced random lines have the same outline in each column of pixels as all
 
 test('a reduced chart of lines with times of their own draws fifty, and keeps the newest value of the others', () => {
   const points = [...randomPoints(60, 1000), { line: 60, time: 2_000_000, value: 7 }]
-  const cell = { kind: 'Single_Stat_Plus_Line' }
+  const cell = readCell({ kind: 'Single_Stat_Plus_Line' })
 
   const table = reduced(cell, points)
 
@@ -81,24 +81,24 @@ test('a single value keeps only its newest row, and a table keeps all', () => {
   const points = randomPoints(3, 10_000)
   const [newest] = points.filter(({ value }) => value !== null).sort((a, b) => b.time - a.time)
 
-  const table = reduced({ kind: 'Gauge' }, points)
+  const table = reduced(readCell({ kind: 'Gauge' }), points)
 
   deepEqual([table.size, newestValue([table])], [1, newest?.value])
-  equal(reductionOf({ kind: 'Table' }), undefined)
+  equal(reductionOf(readCell({ kind: 'Table' })), undefined)
 })
 
 test('rows of nulls before the first number are spared, but not texts that only a table can show', () => {
   const reduce = (value: string | null) => {
     const table = new Table('flux')
     table.add({ columns: ['_time', '_value'], values: [['2026-01-01T00:00:00Z', value]] })
-    return reducerFor(reductionOf({ kind: 'Xy' }) ?? { showsNewest: false })([table], 100_000)
+    return reducerFor(reductionOf(readCell({ kind: 'Xy' })) ?? { showsNewest: false })([table], 100_000)
   }
 
   deepEqual([reduce(null), reduce('on')], [new Set(), undefined])
 })
 
 test('two reduced queries of one cell leave room for each other’s lines', () => {
-  const cell = { kind: 'Xy', queries: [{ query: 'first' }, { query: 'second' }] }
+  const cell = readCell({ kind: 'Xy', queries: [{ query: 'first' }, { query: 'second' }] })
   const first = randomPoints(12, 8000)
   const second = first.map((point) => ({ ...point, time: point.time + 1 }))
 

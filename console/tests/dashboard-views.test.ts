@@ -1,7 +1,8 @@
 import { deepEqual, equal } from 'node:assert/strict'
 import { test } from 'node:test'
 import { segments, stacked } from '../src/chart/layout'
-import { type DashboardCell, queriesOf } from '../src/dashboards/document'
+import type { DashboardCell } from '../src/dashboards/document'
+import { queriesOf, readCell } from '../src/dashboards/model'
 import { axisOptions, legendText, tickLabels } from '../src/dashboards/views/axis'
 import { cellLines, lineOptionsOf } from '../src/dashboards/views/cell-lines'
 import { cellTable } from '../src/dashboards/views/cell-table'
@@ -21,7 +22,7 @@ function tableOf(...series: Series[]): Table {
   return table
 }
 
-const templateLines = (results: Result[], cell: DashboardCell) => cellLines(results, lineOptionsOf(cell))
+const templateLines = (results: Result[], cell: DashboardCell) => cellLines(results, lineOptionsOf(readCell(cell)))
 
 const resultOf = (...series: Series[]) => ({ name: '_result', table: tableOf(...series), messages: [] })
 
@@ -95,7 +96,7 @@ test('a single value of rows with the same time is that of the first row, and of
 
   equal(newestValue([tableOf(...means)]), 30)
   deepEqual(
-    ['Single_Stat', 'Gauge', 'Single_Stat_Plus_Line'].map((kind) => queriesOf({ kind, queries }).length),
+    ['Single_Stat', 'Gauge', 'Single_Stat_Plus_Line'].map((kind) => queriesOf(readCell({ kind, queries })).length),
     [1, 1, 2],
   )
 })
@@ -132,7 +133,7 @@ test('a value has the cell’s decimal places, prefix and suffix, and the colour
     { type: 'background', hex: 'url(x)', value: 50 },
     { type: 'scale', hex: '#0f0' },
   ]
-  const cell = { decimalPlaces: 1, prefix: '~', suffix: ' W', colors }
+  const cell = readCell({ decimalPlaces: 1, prefix: '~', suffix: ' W', colors })
   const colourOf = (value: number | string) => reachedThreshold(value, thresholdsOf(cell, 'text', 'background'))?.colour
 
   deepEqual(
@@ -140,7 +141,7 @@ test('a value has the cell’s decimal places, prefix and suffix, and the colour
     ['~1,234.6 W', '~0.0 W', '~1,152,921,504,606,846,976.0 W', '~on W'],
   )
   deepEqual(
-    [10.416667, 4, 0.00123].map((value) => valueText(value, { decimalPlaces: 1, enforceDecimals: false })),
+    [10.416667, 4, 0.00123].map((value) => valueText(value, readCell({ decimalPlaces: 1, enforceDecimals: false }))),
     ['10.42', '4', '0.0012'],
   )
   deepEqual([-5, 49, 50, 80, 'on'].map(colourOf), ['#00f', '#00f', 'var(--accent)', '#f00', '#00f'])
@@ -156,7 +157,7 @@ test('a table has the rows of all series, with the columns that its options rena
     { fieldName: '_time' },
     { fieldName: 'gone', visible: true },
   ]
-  const table = cellTable(tables, { fieldOptions, decimalPlaces: 1, tableOptions: { sortBy: '_value' } })
+  const table = cellTable(tables, readCell({ fieldOptions, decimalPlaces: 1, tableOptions: { sortBy: '_value' } }))
 
   deepEqual(
     table.columns.map(({ name }) => name),
@@ -223,7 +224,7 @@ test('a stack adds up the lines that are switched on', () => {
 })
 
 test('an axis has its prefix, its suffix and the units of its base', () => {
-  const axis = (options: object) => axisOptions({ axes: [{ name: 'y', ...options }] }, 'y')
+  const axis = (options: object) => axisOptions(readCell({ axes: [{ name: 'y', ...options }] }), 'y')
 
   deepEqual(tickLabels([0, 2 ** 20, 2 ** 21], 2 ** 20, axis({ base: '2', suffix: 'iB' })), ['0iB', '1MiB', '2MiB'])
   deepEqual(tickLabels([500, 1000], 500, axis({ base: 10, suffix: ' W' })), ['500 W', '1 kW'])
@@ -237,7 +238,7 @@ test('the only line of an InfluxQL cell is named by its tags, or else by its col
   const labelFor = (tags: Record<string, string>) => {
     const table = new Table('influxql')
     table.add({ name: 'climate', tags, columns: ['time', 'inside'], values: [[at(1), 20]] })
-    const cell = { queries: [{ query: 'SELECT', language: 'influxql' }] }
+    const cell = readCell({ queries: [{ query: 'SELECT', language: 'influxql' }] })
     return cellLines([{ table, messages: [] }], lineOptionsOf(cell))?.lines[0]?.label
   }
 

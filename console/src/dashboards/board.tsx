@@ -10,7 +10,8 @@ import { Cell } from './cell'
 import { type CellEdits, CellMenu } from './cell-menu'
 import { Controls, VariableNotices } from './controls'
 import { RenameDialog } from './dialogs'
-import { asText, cellName, type Dashboard, type DashboardCell, queriesOf } from './document'
+import type { Dashboard, DashboardCell } from './document'
+import { type CellModel, cellName, queriesOf, readCell } from './model'
 import { moved, placesOf } from './layout'
 import { QueryQueue, useAnswers } from './queries/queue'
 import { reductionOf } from './queries/reduction'
@@ -50,6 +51,7 @@ function useZoom(range: string | undefined): { onRange(from: number, to: number)
 export function Board({ dashboard, parameters: chosen, onEdit }: Props): JSX.Element {
   const parameters = withOpening(chosen, dashboard)
   const cells = dashboard.charts
+  const models = useMemo(() => cells.map(readCell), [cells])
   const queue = useMemo(() => new QueryQueue(runQuery), [])
   const places = useMemo(() => placesOf(cells), [cells])
   // A range such as Today depends on the zone.
@@ -62,15 +64,15 @@ export function Board({ dashboard, parameters: chosen, onEdit }: Props): JSX.Ele
 
   const { variables, requests } = useAnswers(queue, true, (answerOf) => {
     const variables = new Variables(dashboard.variables, chosenLabels(parameters), range, answerOf)
-    const requestsOf = (cell: DashboardCell): Outcome<QueryRequest>[] =>
+    const requestsOf = (cell: CellModel): Outcome<QueryRequest>[] =>
       queriesOf(cell).map((query) => variables.request({ ...query, reduction: reductionOf(cell) }))
-    return { variables, requests: cells.map(requestsOf) }
+    return { variables, requests: models.map(requestsOf) }
   })
   useKeptGuesses(chosen, variables.guesses)
 
   const change = (index: number, options: DashboardCell): void =>
     onEdit?.(cells.map((cell, at) => (at === index ? { ...cell, ...options } : cell)))
-  const editsOf = (index: number, cell: DashboardCell): CellEdits => ({
+  const editsOf = (index: number, cell: CellModel): CellEdits => ({
     canMove: (move) => moved(cells, index, move) !== undefined,
     change: (options) => change(index, options),
     rename: () => {
@@ -87,13 +89,13 @@ export function Board({ dashboard, parameters: chosen, onEdit }: Props): JSX.Ele
       setRemoval({ name: cellName(cell), before: cells, after })
     },
   })
-  const queryLinksOf = (cell: DashboardCell): string[] =>
+  const queryLinksOf = (cell: CellModel): string[] =>
     queriesOf(cell).map((query) => {
       const request = variables.request(query)
       return queryLink('ready' in request ? request.ready : requestFor(query, range, []), range)
     })
 
-  const menuCell = menu && cells[menu.index]
+  const menuCell = menu && models[menu.index]
   return (
     <>
       <Controls variables={variables.resolved} range={range} refresh={parameters.refresh} queue={queue} />
@@ -112,7 +114,7 @@ export function Board({ dashboard, parameters: chosen, onEdit }: Props): JSX.Ele
           // A removal gives the later cells other indexes, and no cell must show what another has loaded.
           <Cell
             key={`${place.index} of ${cells.length}`}
-            cell={cells[place.index] ?? {}}
+            cell={models[place.index] ?? readCell({})}
             place={place}
             requests={requests[place.index] ?? []}
             queue={queue}
@@ -134,7 +136,7 @@ export function Board({ dashboard, parameters: chosen, onEdit }: Props): JSX.Ele
       {renamedIndex !== undefined && (
         <RenameDialog
           title="Rename the cell"
-          name={asText(cells[renamedIndex]?.name)}
+          name={models[renamedIndex]?.title ?? ''}
           onRename={(name) => change(renamedIndex, { name })}
           onClose={() => setRenamedIndex(undefined)}
         />

@@ -2,7 +2,8 @@
 import type { JSX } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import { px } from '../format'
-import { asText, cellName, type DashboardCell, KINDS, kindOf } from './document'
+import type { DashboardCell } from './document'
+import { type CellModel, cellName, KINDS } from './model'
 import type { Move } from './layout'
 import { Note } from './views/note'
 
@@ -24,7 +25,7 @@ export interface CellEdits {
 }
 
 interface Props {
-  cell: DashboardCell
+  cell: CellModel
   /** The button that has opened the menu. */
   opener: HTMLElement
   /** The addresses of the cell's queries on the Query page. */
@@ -42,10 +43,10 @@ function placeBelow(menu: HTMLElement, opener: HTMLElement): void {
   menu.style.top = px(Math.max(SCREEN_MARGIN_PX, Math.min(bottom, lowestTop)))
 }
 
-function KindSelect({ cell, edits }: { cell: DashboardCell; edits: CellEdits }): JSX.Element {
-  const kind = kindOf(cell)
+function KindSelect({ cell, edits }: { cell: CellModel; edits: CellEdits }): JSX.Element {
+  const { kind } = cell
   // A kind that is not drawn stays in the list while the menu is open, so that the user can return to it.
-  const undrawnKind = useRef(kind ? undefined : asText(cell.kind)).current
+  const undrawnKind = useRef(kind ? undefined : cell.storedKind).current
 
   return (
     <label class="choose">
@@ -64,10 +65,10 @@ function KindSelect({ cell, edits }: { cell: DashboardCell; edits: CellEdits }):
   )
 }
 
-function EditButtons({ cell, edits }: { cell: DashboardCell; edits: CellEdits }): JSX.Element {
+function EditButtons({ cell, edits }: { cell: CellModel; edits: CellEdits }): JSX.Element {
   return (
     <>
-      {kindOf(cell) !== 'Markdown' && (
+      {cell.kind !== 'Markdown' && (
         <>
           <button type="button" onClick={edits.rename}>
             Rename…
@@ -107,7 +108,7 @@ export function CellMenu({ cell, opener, queryLinks, edits, onClose }: Props): J
     return () => queueMicrotask(() => document.activeElement === document.body && opener.focus({ preventScroll: true }))
   }, [opener])
 
-  const note = kindOf(cell) === 'Markdown' || cell.noteOnEmpty === true ? '' : asText(cell.note)
+  const note = cell.kind === 'Markdown' || cell.showsNoteIfEmpty ? '' : cell.note
   return (
     <div
       ref={element}

@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { useEffect, useErrorBoundary, useId, useRef, useState } from 'preact/hooks'
 import type { TimeAxis } from '../chart/plot'
 import { moment } from '../format'
-import { asText, cellName, type DashboardCell, kindOf } from './document'
+import { type CellModel, cellName } from './model'
 import type { Place } from './layout'
 import { type QueryQueue, useAnswers } from './queries/queue'
 import type { Answer, QueryRequest } from './queries/request'
@@ -14,7 +14,7 @@ import { Message, Remark, View } from './views/view'
 const NEAR_MARGIN = '300px'
 
 interface Props extends Omit<TimeAxis, 'span'> {
-  cell: DashboardCell
+  cell: CellModel
   place: Place
   /** One for each of the cell's queries. */
   requests: Outcome<QueryRequest>[]
@@ -60,7 +60,7 @@ function Body({ cell, requests, queue, isNear, onRange, onReset }: Props & { isN
     if (drawingError) return <Message isError>This cell cannot be drawn: {String(drawingError)}</Message>
     if (failure?.variable) return <Message>Needs a value for “{failure.variable}”</Message>
     if (failure) return <Message isError>{failure.failure}</Message>
-    if (kindOf(cell) === 'Markdown') return <Note text={asText(cell.note)} />
+    if (cell.kind === 'Markdown') return <Note text={cell.note} />
     if (!answers) return <p class="cell-message loading">Loading…</p>
     return <View cell={cell} answers={answers} isNear={isNear} onRange={onRange} onReset={onReset} />
   }
@@ -87,7 +87,7 @@ export function Cell(props: Props): JSX.Element {
     <article
       ref={element}
       class={place.width === 1 ? 'cell narrowest' : 'cell'}
-      data-kind={kindOf(cell)}
+      data-kind={cell.kind}
       style={style}
       aria-labelledby={titleId}
     >

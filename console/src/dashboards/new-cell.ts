@@ -6,7 +6,8 @@ import { usesVariable } from '../influxql/range'
 import { languageOf } from '../language'
 import { barsOf } from '../result/bars'
 import { chartOf } from '../result/lines'
-import type { CellQuery, DashboardCell, Kind } from './document'
+import type { CellQuery, DashboardCell } from './document'
+import type { Kind } from './model'
 
 const SIZES: Partial<Record<Kind, { width: number; height: number }>> = {
   Single_Stat: { width: 3, height: 2 },

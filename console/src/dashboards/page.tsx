@@ -12,7 +12,8 @@ import { useShared } from '../shared'
 import { useRememberedChoices, withOpening } from './address'
 import { Board } from './board'
 import { DeleteDialog, RenameDialog } from './dialogs'
-import { type Dashboard, isFlux, queriesOf } from './document'
+import { type Dashboard, isFlux } from './document'
+import { queriesOf, readCell } from './model'
 import { DashboardEditor, isOvertaken } from './editor'
 import { downloadTemplate } from './store'
 
@@ -115,7 +116,7 @@ function OpenDashboard(props: OpenProps): JSX.Element {
       {dashboard.description && <p class="note lead dashboard-description">{dashboard.description}</p>}
       {saveError && <UnsavedEdits editor={editor} error={saveError} />}
       <Problem error={download?.error} />
-      {download && !download.error && !dashboard.charts.flatMap(queriesOf).every(isFlux) && (
+      {download && !download.error && !dashboard.charts.map(readCell).flatMap(queriesOf).every(isFlux) && (
         <p class="note lead" role="status">
           The file has cells in InfluxQL or SQL. HyperbyteDB can import them, but InfluxDB cannot run them.
         </p>

@@ -3,7 +3,7 @@ import { isNumber, LINES_MAX, VALUES_MAX } from '../../result/lines'
 import type { Reducer } from '../../result/run'
 import type { Table } from '../../result/table'
 import type { Cell } from '../../server/query'
-import { type DashboardCell, isChart, isSingleValue, isStack, kindOf, queriesOf } from '../document'
+import { type CellModel, isChart, isSingleValue, queriesOf } from '../model'
 import { type LineOptions, type LineSource, lineOptionsOf, lineSources } from '../views/cell-lines'
 import { findNewest } from '../views/newest-value'
 
@@ -32,12 +32,12 @@ interface Slot {
 }
 
 /** `undefined` for a cell that shows every row. */
-export function reductionOf(cell: DashboardCell): Reduction | undefined {
+export function reductionOf(cell: CellModel): Reduction | undefined {
   if (isSingleValue(cell)) return { showsNewest: true }
   if (!isChart(cell)) return undefined
 
-  const lines = { ...lineOptionsOf(cell), isStacked: isStack(cell), queryCount: queriesOf(cell).length || 1 }
-  return { showsNewest: kindOf(cell) !== 'Xy', lines }
+  const lines = { ...lineOptionsOf(cell), isStacked: cell.isStacked, queryCount: queriesOf(cell).length || 1 }
+  return { showsNewest: cell.kind !== 'Xy', lines }
 }
 
 function tracksOf({ series, timePlace, columns }: LineSource): Track[] {

@@ -1,36 +1,15 @@
 /** The options of a chart's axes. */
 import { legendValue, valueLabels } from '../../chart/labels'
-import { asList, asNumber, asRecords, asText, type DashboardCell } from '../document'
+import type { AxisName, AxisOptions, CellModel } from '../model'
 
-export interface AxisOptions {
-  label: string
-  prefix: string
-  suffix: string
-  /** The factor from one unit's prefix to the next, such as from k to M. */
-  factor?: number
-  min?: number
-  max?: number
-}
-
-const FACTORS = new Map([
-  ['10', 1000],
-  ['2', 1024],
-])
 const UNIT_PREFIXES = ['', 'k', 'M', 'G', 'T', 'P', 'E']
 const LEGEND_DIGITS = 4
 
-export function axisOptions(cell: DashboardCell, name: 'x' | 'y'): AxisOptions {
-  const axis = asRecords(cell.axes).find((axis) => axis.name === name) ?? {}
-  const [min, max] = asList(axis.domain).map(asNumber)
+/** Limits in the wrong order do not count. */
+export function axisOptions(cell: CellModel, name: AxisName): AxisOptions {
+  const { min, max, ...others } = cell.axes[name]
   const isReversed = min !== undefined && max !== undefined && min >= max
-
-  return {
-    label: asText(axis.label),
-    prefix: asText(axis.prefix),
-    suffix: asText(axis.suffix),
-    factor: FACTORS.get(String(axis.base)),
-    ...(!isReversed && { min, max }),
-  }
+  return isReversed ? others : cell.axes[name]
 }
 
 /** The unit in which numbers of this size are shown. Templates complete a binary K with the suffix "iB". */

@@ -9,8 +9,8 @@ import { counted, px } from '../../format'
 import type { Lines } from '../../result/lines'
 import { useShared } from '../../shared'
 import { zone as chosenZone, type Zone } from '../../time/zone'
-import { asText, type DashboardCell, isFromQueryPage, isStack } from '../document'
-import { type AxisOptions, axisOptions, legendText, tickLabels } from './axis'
+import { type AxisOptions, type CellModel, isFromQueryPage } from '../model'
+import { axisOptions, legendText, tickLabels } from './axis'
 import { type DrawnPlot, Tooltip } from './tooltip'
 
 /** The height of a row of the legend in dashboards.css. */
@@ -31,7 +31,7 @@ const BINARY_STEPS = Array.from({ length: 100 }, (_, power) => 2 ** (power - 30)
 
 interface Props extends TimeAxis {
   lines: Pick<Lines, 'times' | 'lines'>
-  cell: DashboardCell
+  cell: CellModel
   isNear: boolean
 }
 
@@ -66,7 +66,7 @@ function fittingTimeLabels(plot: uPlot, ticks: number[], _: number, stepPx: numb
   )
 }
 
-function adjust(options: uPlot.Options, cell: DashboardCell, includesZero: boolean, isNear: () => boolean): void {
+function adjust(options: uPlot.Options, cell: CellModel, includesZero: boolean, isNear: () => boolean): void {
   const x = axisOptions(cell, 'x')
   const y = axisOptions(cell, 'y')
   const [timeAxis, valueAxis] = options.axes ?? []
@@ -120,7 +120,7 @@ export function CellChart(props: Props): JSX.Element {
   const hiddenLines = useMemo(() => new Set<string>(), [])
   const isDark = useMedia('(prefers-color-scheme: dark)')
   const zone = useShared(chosenZone)
-  const optionsKey = JSON.stringify([cell.geom, cell.position, cell.shade, cell.axes])
+  const optionsKey = JSON.stringify([cell.geometry, cell.isStacked, cell.isShaded, cell.axes])
 
   useLayoutEffect(() => {
     const element = container.current
@@ -128,8 +128,8 @@ export function CellChart(props: Props): JSX.Element {
 
     const { cell } = latest.current
     const plotHeight = (): number => element.clientHeight - fitLegend(element, lines.lines)
-    const isStacked = isStack(cell)
-    const hasBars = cell.geom === 'bar'
+    const isStacked = cell.isStacked
+    const hasBars = cell.geometry === 'bar'
     const valueAxis = axisOptions(cell, 'y')
     const settings: PlotSettings = {
       times: lines.times,
@@ -143,9 +143,9 @@ export function CellChart(props: Props): JSX.Element {
       hiddenLines,
       isStacked,
       hasBars,
-      isStepped: asText(cell.geom).startsWith('step'),
+      isStepped: cell.geometry === 'step',
       spansPauses: !isFromQueryPage(cell),
-      isShaded: cell.shade === true,
+      isShaded: cell.isShaded,
       valueText: (value) => legendText(value, valueAxis),
       onRange: (from, to) => latest.current.onRange?.(from, to),
       adjust: (options) => adjust(options, cell, hasBars || isStacked, () => latest.current.isNear),

@@ -13,7 +13,7 @@ import {
 } from '../../result/lines'
 import type { Result } from '../../result/run'
 import { cellText, type SeriesRows, type Table } from '../../result/table'
-import { asText, type DashboardCell, isFromQueryPage } from '../document'
+import { type CellModel, isFromQueryPage } from '../model'
 
 /** InfluxDB takes the first of these if the cell names no column for its time axis. */
 const TIME_COLUMNS = ['_time', '_stop', '_start']
@@ -51,10 +51,10 @@ function quantityParts({ measurement: quantity, places, rows }: SeriesRows): [st
   ]
 }
 
-export const lineOptionsOf = (cell: DashboardCell): LineOptions => ({
+export const lineOptionsOf = (cell: CellModel): LineOptions => ({
   isFromQueryPage: isFromQueryPage(cell),
-  xCol: asText(cell.xCol),
-  yCol: asText(cell.yCol),
+  xCol: cell.xCol,
+  yCol: cell.yCol,
 })
 
 /** InfluxDB draws the column that the cell names, or else `_value`. Without either, each number gets a line. */
@@ -144,7 +144,7 @@ export function cellLines(results: Result[], options: LineOptions): Lines | unde
 }
 
 /** Whether the cell's horizontal axis is a column of numbers, which the console's chart cannot draw. */
-export function hasNumericX(results: Result[], cell: DashboardCell): boolean {
-  const column = { kind: 'value', name: asText(cell.xCol) } as const
+export function hasNumericX(results: Result[], cell: CellModel): boolean {
+  const column = { kind: 'value', name: cell.xCol } as const
   return results.some(({ table }) => isNumber(table.cell(0, column)))
 }

@@ -4,30 +4,30 @@ import { type Column, cellText, Table } from '../../result/table'
 import type { Cell } from '../../server/query'
 import { columnNames } from '../../sql/csv'
 import type { Zone } from '../../time/zone'
-import { asRecord, asRecords, asText, type DashboardCell } from '../document'
-import { decimalPlacesOf, numberText } from './numbers'
+import type { CellModel } from '../model'
+import { numberText } from './numbers'
 
 class CellTable extends Table {
-  constructor(private readonly options: DashboardCell) {
+  constructor(private readonly options: CellModel) {
     // As in the result of SQL, the columns keep their order, and any of them may have times.
     super('sql')
   }
 
   override text(row: number, column: Column, zone: Zone): string {
     const cell = this.cell(row, column)
-    const isRounded = isNumber(cell) && decimalPlacesOf(this.options) !== undefined
+    const isRounded = isNumber(cell) && this.options.decimalPlaces !== undefined
     return isRounded ? numberText(cell, this.options) : super.text(row, column, zone)
   }
 }
 
 /** The columns that the options list come first. One that they list without `visible` is hidden. */
-function shownColumns(tables: Table[], cell: DashboardCell): { name: string; heading: string }[] {
+function shownColumns(tables: Table[], cell: CellModel): { name: string; heading: string }[] {
   const present = new Set(tables.flatMap(({ columns }) => columns.map(({ name }) => name)))
-  const options = new Map(asRecords(cell.fieldOptions).map((option) => [asText(option.fieldName), option]))
+  const options = new Map(cell.columns.map((option) => [option.name, option]))
 
   return [...new Set([...options.keys(), ...present])]
-    .filter((name) => present.has(name) && (!options.has(name) || options.get(name)?.visible === true))
-    .map((name) => ({ name, heading: asText(options.get(name)?.displayName) || name }))
+    .filter((name) => present.has(name) && (!options.has(name) || options.get(name)?.isVisible))
+    .map((name) => ({ name, heading: options.get(name)?.heading || name }))
 }
 
 function compare(a: Cell, b: Cell): number {
@@ -40,9 +40,9 @@ function compare(a: Cell, b: Cell): number {
   return Number(first > second) - Number(first < second)
 }
 
-export function cellTable(tables: Table[], cell: DashboardCell): Table {
+export function cellTable(tables: Table[], cell: CellModel): Table {
   const shown = shownColumns(tables, cell)
-  const sortBy = asText(asRecord(cell.tableOptions).sortBy)
+  const { sortBy } = cell
 
   const rows = tables.flatMap((table) => {
     const columnNamed = (name: string): Column | undefined => table.columns.find((column) => column.name === name)

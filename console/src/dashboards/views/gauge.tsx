@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { legendValue } from '../../chart/labels'
-import type { DashboardCell } from '../document'
-import { reachedThreshold, type Threshold, thresholdsOf, valueText } from './numbers'
+import type { CellModel, Threshold } from '../model'
+import { reachedThreshold, thresholdsOf, valueText } from './numbers'
 
 const DEFAULT_LIMITS = { min: 0, max: 100 }
 /** The size of the value's text, and how many characters fit at that size. */
@@ -25,7 +25,7 @@ function Arc(props: { from: number; to: number; radius: number; width: number; c
 }
 
 /** The parts of the scale. As in InfluxDB, a gauge without thresholds blends the colours of its limits. */
-function zonesOf(cell: DashboardCell): Threshold[] {
+function zonesOf(cell: CellModel): Threshold[] {
   const zones = thresholdsOf(cell, 'min', 'threshold')
   const [min] = thresholdsOf(cell, 'min')
   const [max] = thresholdsOf(cell, 'max')
@@ -39,7 +39,7 @@ function zonesOf(cell: DashboardCell): Threshold[] {
   }))
 }
 
-export function Gauge({ value, cell }: { value: number | bigint; cell: DashboardCell }): JSX.Element {
+export function Gauge({ value, cell }: { value: number | bigint; cell: CellModel }): JSX.Element {
   const min = thresholdsOf(cell, 'min')[0]?.value ?? DEFAULT_LIMITS.min
   const max = thresholdsOf(cell, 'max')[0]?.value ?? DEFAULT_LIMITS.max
   const share = (point: number): number => Math.min(Math.max((point - min) / (max - min) || 0, 0), 1)

@@ -2,8 +2,8 @@ import type { CSSProperties, JSX } from 'preact'
 import type { Cell } from '../../server/query'
 import { useShared } from '../../shared'
 import { zone as chosenZone, timeInZone } from '../../time/zone'
-import type { DashboardCell } from '../document'
-import { reachedThreshold, type Threshold, thresholdsOf, valueText } from './numbers'
+import type { CellModel, Threshold } from '../model'
+import { reachedThreshold, thresholdsOf, valueText } from './numbers'
 
 /** The attributes that give an element a threshold's colour. The style keeps its text readable in both colour schemes. */
 export function coloured(threshold: Threshold | undefined, className = ''): { class: string; style?: CSSProperties } {
@@ -13,7 +13,7 @@ export function coloured(threshold: Threshold | undefined, className = ''): { cl
   return { class: `${className} ${part}`, style: { '--colour': threshold.colour } }
 }
 
-export function SingleValue({ value, cell }: { value: Cell; cell: DashboardCell }): JSX.Element {
+export function SingleValue({ value, cell }: { value: Cell; cell: CellModel }): JSX.Element {
   const zone = useShared(chosenZone)
   const text = valueText(typeof value === 'string' ? timeInZone(value, zone) : value, cell)
   const threshold = reachedThreshold(value, thresholdsOf(cell, 'text', 'background'))

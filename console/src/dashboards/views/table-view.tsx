@@ -4,12 +4,12 @@ import { Grid } from '../../parts/grid'
 import { isNumber } from '../../result/lines'
 import type { Table } from '../../result/table'
 import type { Cell } from '../../server/query'
-import { cellName, type DashboardCell } from '../document'
+import { type CellModel, cellName } from '../model'
 import { cellTable } from './cell-table'
 import { reachedThreshold, thresholdsOf } from './numbers'
 import { coloured } from './single-value'
 
-export function TableView({ tables, cell }: { tables: Table[]; cell: DashboardCell }): JSX.Element {
+export function TableView({ tables, cell }: { tables: Table[]; cell: CellModel }): JSX.Element {
   const table = useMemo(() => cellTable(tables, cell), [tables, cell])
   const thresholds = thresholdsOf(cell, 'text', 'background')
 

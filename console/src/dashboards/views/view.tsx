@@ -9,7 +9,7 @@ import { barsOf } from '../../result/bars'
 import { isNumber } from '../../result/lines'
 import { type Result, ROWS_MAX } from '../../result/run'
 import type { Table } from '../../result/table'
-import { asText, type DashboardCell, isChart, isFromQueryPage, isSingleValue, isStack, kindOf } from '../document'
+import { type CellModel, isChart, isFromQueryPage, isSingleValue } from '../model'
 import type { Answer } from '../queries/request'
 import { CellChart } from './cell-chart'
 import { cellLines, hasNumericX, lineOptionsOf } from './cell-lines'
@@ -20,7 +20,7 @@ import { SingleValue } from './single-value'
 import { TableView } from './table-view'
 
 export interface ViewProps extends Omit<TimeAxis, 'span'> {
-  cell: DashboardCell
+  cell: CellModel
   /** This list must stay the same object for as long as its answers stay the same. */
   answers: Answer[]
   isNear: boolean
@@ -54,8 +54,8 @@ export function Remark({ texts }: { texts: (string | false)[] }): JSX.Element | 
 
 const CUT_REMARK = `Only the first ${count(ROWS_MAX)} rows are shown.`
 
-function Empty({ cell }: { cell: DashboardCell }): JSX.Element {
-  const note = cell.noteOnEmpty === true ? asText(cell.note) : ''
+function Empty({ cell }: { cell: CellModel }): JSX.Element {
+  const note = cell.showsNoteIfEmpty ? cell.note : ''
   return note ? <Note text={note} /> : <Message>No data</Message>
 }
 
@@ -88,7 +88,7 @@ function Value(props: DataProps): JSX.Element {
   const value = useMemo(() => newestValue(tables), [tables])
 
   if (value === undefined) return <Empty cell={cell} />
-  if (kindOf(cell) !== 'Gauge') return <SingleValue value={value} cell={cell} />
+  if (cell.kind !== 'Gauge') return <SingleValue value={value} cell={cell} />
   return isNumber(value) ? <Gauge value={value} cell={cell} /> : <Undrawn {...props} reason="A gauge needs a number." />
 }
 
@@ -99,13 +99,13 @@ function Chart(props: DataProps): JSX.Element {
 
   const { found, drawable, bars } = useMemo(() => {
     const found = cellLines(results, lineOptionsOf(cell))
-    const mayBeRanking = isFromQueryPage(cell) && !isReduced && tables.length === 1 && cell.ranking === true
+    const mayBeRanking = isFromQueryPage(cell) && !isReduced && tables.length === 1 && cell.isRanking
     return {
       found,
       drawable: found && { times: found.times, lines: found.lines.filter(isDrawable) },
       bars: mayBeRanking && tables[0] ? barsOf(tables[0], false) : undefined,
     }
-  }, [results, cell.xCol, cell.yCol, cell.ranking, isFromQueryPage(cell)])
+  }, [results, cell.xCol, cell.yCol, cell.isRanking, isFromQueryPage(cell)])
 
   if (bars) return <BarChart bars={bars} />
   if (hasNumericX(results, cell)) return <Undrawn {...props} reason="Only charts over time are drawn." />
@@ -126,12 +126,12 @@ function Chart(props: DataProps): JSX.Element {
         onRange={onRange}
         onReset={onReset}
       />
-      {kindOf(cell) === 'Single_Stat_Plus_Line' && !isCut && <Value {...props} />}
+      {cell.kind === 'Single_Stat_Plus_Line' && !isCut && <Value {...props} />}
       <Remark
         texts={[
           isCut && CUT_REMARK,
           endsUnfinished({ times: drawable.times, runningSince }) && UNFINISHED_REMARK,
-          isReduced && isStack(cell) && 'The stack has too many points, so it may lack short peaks.',
+          isReduced && cell.isStacked && 'The stack has too many points, so it may lack short peaks.',
           found.isCut && `Only the first ${counted(found.lines.length, 'line')} are drawn.`,
           undrawnCount > 0 && `The chart omits ${counted(undrawnCount, 'line')} with values too large or too small.`,
           found.mergedCount > 0 &&
@@ -157,6 +157,6 @@ export function View(props: ViewProps): JSX.Element {
   if (tables.every(({ size }) => size === 0)) return <Empty cell={cell} />
   if (isChart(cell)) return <Chart {...data} />
   if (isSingleValue(cell)) return <Value {...data} />
-  if (kindOf(cell) === 'Table') return <Rows {...data} />
-  return <Undrawn {...data} reason={`Cells of the kind “${asText(cell.kind)}” are not drawn.`} />
+  if (cell.kind === 'Table') return <Rows {...data} />
+  return <Undrawn {...data} reason={`Cells of the kind “${cell.storedKind}” are not drawn.`} />
 }
