@@ -10,6 +10,8 @@ import { legendName, sharedLength } from './legend'
 export interface TimeAxis {
   /** The range that the axis must cover, even where it has no points. */
   span?: { from: number; to: number }
+  /** The time until which the last state of a series is known to last. By default, that is the last point. */
+  knownUntil?: number
   /** The start of the day, week or month that is still running. */
   runningSince?: number
   /** Receives the range that the user has dragged over. Without it, dragging zooms the chart. */

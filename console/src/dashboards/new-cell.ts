@@ -6,6 +6,7 @@ import { usesVariable } from '../influxql/range'
 import { languageOf } from '../language'
 import { barsOf } from '../result/bars'
 import { chartOf } from '../result/lines'
+import { evidentStates } from '../result/states'
 import type { CellQuery, DashboardCell } from './document'
 import type { Kind } from './model'
 
@@ -28,7 +29,10 @@ function drawing({ spec, run }: Execution): { isRanking: boolean; hasLines: bool
 export function suggestedKind(execution: Execution): Kind {
   const { isRanking, hasLines } = drawing(execution)
   if (isRanking || hasLines) return 'Xy'
-  return execution.run.progress.value.rows === 1 ? 'Single_Stat' : 'Table'
+
+  const { rows, results } = execution.run.progress.value
+  if (evidentStates(results.map(({ table }) => table))) return 'Mosaic'
+  return rows === 1 ? 'Single_Stat' : 'Table'
 }
 
 export const suggestedName = ({ spec }: Execution): string => activeSelection(spec)?.measurement ?? ''

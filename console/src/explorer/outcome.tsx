@@ -40,6 +40,7 @@ function timeAxis({ spec, range, startedAt }: Execution, session: QuerySession):
   if (!uses('$time')) return {}
   return {
     span: uses('$interval') ? rangeBounds(range, startedAt) : undefined,
+    knownUntil: Math.min(rangeBounds(range, startedAt)?.to ?? startedAt, startedAt),
     runningSince: runningSince(spec.q ?? '', range, languageOf(spec), startedAt),
     onRange: (from, to): void => void session.zoomIn(rangeText({ from, to })),
     onReset: (): void => void session.zoomOut(),

@@ -3,12 +3,14 @@ import { useMemo, useState } from 'preact/hooks'
 import { BarChart } from '../chart/bar-chart'
 import { Charts } from '../chart/charts'
 import type { TimeAxis } from '../chart/plot'
+import { StateChart } from '../chart/state-chart'
 import { type Geometry, suggestedGeometry } from '../chart/suggestion'
 import { count, counted, duration } from '../format'
 import { statementTexts } from '../influxql/statements'
 import { barsOf } from '../result/bars'
 import { chartOf } from '../result/lines'
 import { type Progress, type Result, ROWS_MAX, type Run } from '../result/run'
+import { evidentStates } from '../result/states'
 import { download, FORMATS } from '../server/download'
 import { useShared } from '../shared'
 import { Grid } from './grid'
@@ -125,6 +127,7 @@ function Answer({ result: { table, messages, error }, statement, isWhole, hasAll
   const lines = useMemo(() => (isWhole ? chartOf(table, axis.span !== undefined) : undefined), [table, isWhole])
   // A statement that groups by `$interval` asks for a time axis, even if only one interval has points.
   const bars = useMemo(() => (isWhole && !axis.span ? barsOf(table, lines !== undefined) : undefined), [table, isWhole])
+  const states = useMemo(() => (isWhole ? evidentStates([table]) : undefined), [table, isWhole])
   return (
     <>
       {statement && (
@@ -151,6 +154,7 @@ function Answer({ result: { table, messages, error }, statement, isWhole, hasAll
           />
         )
       )}
+      {states && <StateChart states={states} span={axis.span} knownUntil={hasAllRows ? axis.knownUntil : undefined} />}
       {table.size > 0 ? (
         <Grid table={table} size={table.size} label={`Rows of ${statement ?? 'the result'}`} />
       ) : (

@@ -4,10 +4,12 @@ import { useMemo, useState } from 'preact/hooks'
 import { BarChart } from '../../chart/bar-chart'
 import { isDrawable } from '../../chart/layout'
 import { endsUnfinished, type TimeAxis, UNFINISHED_REMARK } from '../../chart/plot'
+import { StateChart } from '../../chart/state-chart'
 import { count, counted } from '../../format'
 import { barsOf } from '../../result/bars'
 import { isNumber } from '../../result/lines'
 import { type Result, ROWS_MAX } from '../../result/run'
+import { STATES_MAX, statesOf } from '../../result/states'
 import type { Table } from '../../result/table'
 import { type CellModel, isChart, isFromQueryPage, isSingleValue } from '../model'
 import type { Answer } from '../queries/request'
@@ -92,6 +94,35 @@ function Value(props: DataProps): JSX.Element {
   return isNumber(value) ? <Gauge value={value} cell={cell} /> : <Undrawn {...props} reason="A gauge needs a number." />
 }
 
+function States(props: DataProps): JSX.Element {
+  const { cell, answers, tables, isCut } = props
+  const states = useMemo(() => statesOf(tables), [tables])
+  const { span, receivedAt = 0 } = answers.find((answer) => answer.span) ?? {}
+
+  if (!states) {
+    const hasValues = newestValue(tables) !== undefined
+    return hasValues ? <Undrawn {...props} reason="A chart needs times and values." /> : <Empty cell={cell} />
+  }
+  if (states.values.length > STATES_MAX) {
+    return <Undrawn {...props} reason={`States can have at most ${STATES_MAX} different values.`} />
+  }
+
+  // Many rows scroll, which needs the keyboard focus.
+  const focus = { tabIndex: 0 }
+  return (
+    <>
+      <div class="cell-states" {...focus}>
+        <StateChart
+          states={states}
+          span={span}
+          knownUntil={span && !isCut ? Math.min(span.to, receivedAt) : undefined}
+        />
+      </div>
+      <Remark texts={[isCut && CUT_REMARK]} />
+    </>
+  )
+}
+
 function Chart(props: DataProps): JSX.Element {
   const { cell, answers, results, tables, isCut, isReduced, isNear, onRange, onReset } = props
   const span = answers.find((answer) => answer.span)?.span
@@ -109,10 +140,7 @@ function Chart(props: DataProps): JSX.Element {
 
   if (bars) return <BarChart bars={bars} />
   if (hasNumericX(results, cell)) return <Undrawn {...props} reason="Only charts over time are drawn." />
-  if (!found || !drawable) {
-    const hasValues = newestValue(tables) !== undefined
-    return hasValues ? <Undrawn {...props} reason="A chart needs times and numbers." /> : <Empty cell={cell} />
-  }
+  if (!found || !drawable) return <States {...props} />
 
   const undrawnCount = found.lines.length - drawable.lines.length
   return (
@@ -156,6 +184,7 @@ export function View(props: ViewProps): JSX.Element {
 
   if (tables.every(({ size }) => size === 0)) return <Empty cell={cell} />
   if (isChart(cell)) return <Chart {...data} />
+  if (cell.kind === 'Mosaic') return <States {...data} />
   if (isSingleValue(cell)) return <Value {...data} />
   if (cell.kind === 'Table') return <Rows {...data} />
   return <Undrawn {...data} reason={`Cells of the kind “${cell.storedKind}” are not drawn.`} />

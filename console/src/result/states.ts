@@ -1,0 +1,103 @@
+/** Finds the times during which each series of a result had each of its values. */
+import type { Cell } from '../server/query'
+import { columnsOf, isNumber, isTime, LINES_MAX, timePlaceOf } from './lines'
+import type { SeriesRows, Table } from './table'
+
+/** More different values are messages or measurements, and colours could not tell them apart. */
+export const STATES_MAX = 30
+/** The columns that have the value if they exist. Home Assistant writes `state` beside many other texts. */
+const VALUE_COLUMNS = ['_value', 'state', 'value']
+
+export interface StateRow {
+  label: string
+  /** The earliest first. Each value lasts until the next one. */
+  changes: { time: number; value: string }[]
+}
+
+export interface States {
+  rows: StateRow[]
+  /** All different values, sorted. */
+  values: string[]
+  /** The times of the first and the last point. */
+  from: number
+  to: number
+  /** Whether there are more series than rows. */
+  isCut: boolean
+}
+
+const isText = (cell: Cell | undefined): boolean => typeof cell === 'string' && !isTime(cell)
+
+/** Without `GROUP BY`, tags are texts too. InfluxQL has them after the field, and SQL usually before it. */
+function valueColumns(series: SeriesRows, table: Table): [name: string, place: number][] {
+  const booleans = columnsOf(series, (cell) => typeof cell === 'boolean')
+  if (booleans.length > 0) return booleans
+
+  const texts = columnsOf(series, isText).filter(([name]) => !(name in series.tags))
+  const all = [...texts, ...columnsOf(series, isNumber)]
+  const named = VALUE_COLUMNS.flatMap((wanted) => all.filter(([name]) => name === wanted))
+  if (named.length > 0) return named.slice(0, 1)
+  if (texts.length === 0) return all
+
+  return table.language === 'influxql' ? texts.slice(0, 1) : texts.slice(-1)
+}
+
+/** The points of a series, with the parts of their row's name. */
+function* pointsOf(series: SeriesRows, table: Table): Generator<{ names: string[]; time: number; value: string }> {
+  const timePlace = timePlaceOf(series, table)
+  if (timePlace === undefined) return
+
+  const columns = valueColumns(series, table)
+  const keys = columnsOf(series, isText).filter(([name]) => !columns.some(([other]) => other === name))
+  const seriesNames = [series.measurement, ...Object.values(series.tags)]
+
+  for (const row of series.rows) {
+    const time = Date.parse(String(row[timePlace]))
+    if (Number.isNaN(time)) continue
+
+    const names = [...seriesNames, ...keys.map(([, place]) => String(row[place] ?? ''))]
+    for (const [column, place] of columns) {
+      if (row[place] !== null) yield { names: [...names, column], time, value: String(row[place]) }
+    }
+  }
+}
+
+/** `undefined` if no series has both times and values. */
+export function statesOf(tables: Table[]): States | undefined {
+  const found = new Map<string, { names: string[]; points: StateRow['changes'] }>()
+  for (const [index, table] of tables.entries()) {
+    for (const series of table.series()) {
+      for (const { names, time, value } of pointsOf(series, table)) {
+        const key = JSON.stringify([index, names])
+        const row = found.get(key) ?? { names, points: [] }
+        row.points.push({ time, value })
+        found.set(key, row)
+      }
+    }
+  }
+
+  const drawn = [...found.values()].slice(0, LINES_MAX)
+  if (drawn.length === 0) return undefined
+  for (const { points } of drawn) points.sort((a, b) => a.time - b.time)
+
+  const isDistinctive = (name: string): boolean => name !== '' && drawn.some(({ names }) => !names.includes(name))
+  const rows = drawn.map(({ names, points }) => ({
+    label: [...new Set(names.filter(isDistinctive))].join(', '),
+    changes: points.filter(({ value }, index) => value !== points[index - 1]?.value),
+  }))
+  return {
+    rows,
+    values: [...new Set(rows.flatMap(({ changes }) => changes.map(({ value }) => value)))].sort(),
+    from: Math.min(...drawn.map(({ points }) => points[0]?.time ?? 0)),
+    to: Math.max(...drawn.map(({ points }) => points.at(-1)?.time ?? 0)),
+    isCut: drawn.length < found.size,
+  }
+}
+
+/** The states of a result that is better drawn than only listed: it has no numbers, and few values over some time. */
+export function evidentStates(tables: Table[]): States | undefined {
+  const hasNumbers = tables.some((table) =>
+    [...table.series()].some((series) => columnsOf(series, isNumber).length > 0),
+  )
+  const states = hasNumbers ? undefined : statesOf(tables)
+  return states && states.from < states.to && states.values.length <= STATES_MAX ? states : undefined
+}

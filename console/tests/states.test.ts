@@ -1,0 +1,24 @@
+import { deepEqual, equal } from 'node:assert/strict'
+import { test } from 'node:test'
+import { type StateRow, statesOf } from '../src/result/states'
+import { Table } from '../src/result/table'
+import { randomSource } from './random.mjs'
+
+test('the states of interleaved series in descending order give each point its value', () => {
+  const { pick } = randomSource()
+  const points = Array.from({ length: 300 }, (_, second) => ({
+    time: 1000 * (300 - second),
+    value: pick(['open', 'tilted', 'closed']),
+    door: pick(['front', 'back']),
+  }))
+  const table = new Table('influxql')
+  const values = points.map(({ time, value, door }) => [new Date(time).toISOString(), value, 'sensor', door])
+  table.add({ name: 'door', columns: ['time', 'position', 'domain', 'entity_id'], values })
+
+  const states = statesOf([table])
+  deepEqual(states?.values, ['closed', 'open', 'tilted'])
+  for (const { time, value, door } of points) {
+    const changes: StateRow['changes'] = states?.rows.find(({ label }) => label === door)?.changes ?? []
+    equal(changes.filter((change) => change.time <= time).at(-1)?.value, value)
+  }
+})
