@@ -12,6 +12,9 @@ use crate::{Dashboard, text};
 /// These members of `v` stand for the time range, and need no definition.
 const RANGE_NAMES: [&str; 3] = ["timeRangeStart", "timeRangeStop", "windowPeriod"];
 
+/// These parameters of InfluxQL and SQL stand for the time range.
+const RANGE_PARAMETERS: [&str; 4] = ["time", "timeFilter", "interval", "__interval"];
+
 /// The definitions of variables, by their names.
 pub type Definitions<'a> = BTreeMap<&'a str, &'a Value>;
 
@@ -38,7 +41,7 @@ pub fn add_used_variables<'a>(dashboard: &mut Dashboard, find: impl Fn(&str) -> 
     let mut next = 0;
     while let Some(script) = scripts.get(next).copied() {
         next += 1;
-        for name in used_names(text(&script["query"])) {
+        for name in names_in(script) {
             if known.insert(name)
                 && let Some(definition) = find(name)
             {
@@ -98,7 +101,7 @@ pub(crate) fn mentioned_names(dashboard: &Dashboard) -> impl Iterator<Item = &st
     dashboard
         .queries()
         .chain(&dashboard.variables)
-        .flat_map(|query| used_names(text(&query["query"])))
+        .flat_map(names_in)
         .chain(defined)
 }
 
@@ -153,6 +156,28 @@ fn assigns_v(script: &str) -> bool {
     })
 }
 
+/// The names that the query of a cell or a variable seems to use. Only InfluxQL and SQL have parameters.
+fn names_in(query: &Value) -> Vec<&str> {
+    let script = text(&query["query"]);
+    let mut names: Vec<&str> = used_names(script).collect();
+    if !is_flux(query) {
+        names.extend(parameter_names(script));
+    }
+    names
+}
+
+/// The names in `$name`, as InfluxQL and SQL have them. Like [`used_names`], it also finds those in comments and texts.
+fn parameter_names(statement: &str) -> impl Iterator<Item = &str> {
+    statement
+        .split('$')
+        .skip(1)
+        .filter_map(|rest| {
+            rest.split(|c: char| !c.is_ascii_alphanumeric() && c != '_')
+                .next()
+        })
+        .filter(|name| !name.is_empty() && !RANGE_PARAMETERS.contains(name))
+}
+
 /// The names in `v.name` and `v["name"]`. It also finds those in comments and texts, which only costs an unused variable,
 /// and needs no script that this node can parse.
 fn used_names(script: &str) -> impl Iterator<Item = &str> {
@@ -186,6 +211,30 @@ fn name_places(script: &str) -> impl Iterator<Item = Range<usize>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn statement_with_parameters_gets_their_variables_but_none_for_the_range() {
+        let query =
+            "SELECT x FROM m WHERE $time AND a = $room AND b=$floor_2 GROUP BY time($interval)";
+        let mut dashboard = Dashboard {
+            charts: vec![
+                serde_json::json!({"queries": [{"query": query, "language": "influxql"}]}),
+            ],
+            ..Dashboard::default()
+        };
+        let definitions = ["time", "interval", "x", "floor_2", "room"]
+            .map(|name| serde_json::json!({"name": name}));
+        let index = by_name(&definitions);
+
+        add_used_variables(&mut dashboard, |name| index.get(name).copied());
+
+        let names: Vec<&str> = dashboard
+            .variables
+            .iter()
+            .map(|variable| text(&variable["name"]))
+            .collect();
+        assert_eq!(names, ["room", "floor_2"]);
+    }
 
     #[test]
     fn members_of_v_are_found_but_not_those_of_other_records() {
