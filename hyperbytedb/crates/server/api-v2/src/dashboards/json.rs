@@ -1,7 +1,7 @@
 //! The JSON of dashboards in requests and responses.
 
 use dashboards::{Dashboard, InvalidDashboard, views};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use storage::ResourceId;
 
@@ -11,6 +11,18 @@ use crate::{ApiError, ErrorCode, format_time};
 
 /// A list of cells or of variables. The limit on its memory lies well above that of the largest dashboard with real cells.
 type FreeList = BoundedValue<{ 32 << 10 }>;
+
+/// The member of a template's `spec` that has an [`Opening`]. InfluxDB ignores it.
+const OPENING_MEMBER: &str = "opensWith";
+
+/// The time range and the refresh with which the console first shows a dashboard, as the page's address has them.
+#[derive(Serialize, Deserialize)]
+struct Opening {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    range: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    refresh: Option<String>,
+}
 
 /// The body of a `POST` or a `PUT`.
 #[derive(Default, Deserialize)]
@@ -23,6 +35,8 @@ pub(super) struct DashboardBody {
     description: Option<String>,
     charts: Option<FreeList>,
     variables: Option<FreeList>,
+    #[serde(rename = "opensWith")]
+    opening: Option<Opening>,
     /// InfluxDB's cells, each with the `name` and the `properties` of its view. They count only without `charts`.
     cells: Option<FreeList>,
 }
@@ -62,12 +76,18 @@ impl DashboardBody {
                 .collect(),
             (None, _) => base.charts,
         };
+
+        let mut other = base.other;
+        if let Some(opening) = self.opening {
+            other.insert(OPENING_MEMBER.to_string(), json!(opening));
+        }
+
         let dashboard = Dashboard {
             name: self.name.unwrap_or(base.name),
             description: self.description.unwrap_or(base.description),
             charts,
             variables: items("variables", self.variables)?.unwrap_or(base.variables),
-            other: base.other,
+            other,
         };
 
         dashboard.checked().map_err(|cause| {
@@ -123,6 +143,16 @@ pub(super) fn whole(id: ResourceId, record: Record, organization: ResourceId) ->
     let mut json = summary(id, &record, organization);
     json["charts"] = Value::Array(record.dashboard.charts);
     json["variables"] = Value::Array(record.dashboard.variables);
+
+    // A template may have anything there, and a client must be able to send the response back.
+    let opening = record
+        .dashboard
+        .other
+        .get(OPENING_MEMBER)
+        .filter(|opening| Opening::deserialize(*opening).is_ok());
+    if let Some(opening) = opening {
+        json[OPENING_MEMBER] = opening.clone();
+    }
     json
 }
 
