@@ -8,6 +8,7 @@ import { type Range, rangeOf, rangeText } from '../influxql/range'
 import { readPreference, writePreference } from '../preferences'
 import { link, route, setRoute } from '../route'
 import type { Dashboard } from './document'
+import { withStringLiterals } from './queries/parameters'
 import { withLiterals } from './queries/references'
 import type { QueryRequest } from './queries/request'
 
@@ -88,11 +89,14 @@ export function useKeptGuesses(parameters: Parameters, guesses: [name: string, l
 
 /** The address of a cell's query on the Query page, with the values that its variables have now. */
 export function queryLink({ query, language, database, retentionPolicy, values }: QueryRequest, range: Range): string {
+  const byName = new Map(values)
+  const isFlux = (language ?? 'flux') === 'flux'
+
   return link('query', {
     lang: language ?? 'flux',
     db: database,
     rp: retentionPolicy,
     range: rangeText(range),
-    q: withLiterals(query, new Map(values)),
+    q: isFlux ? withLiterals(query, byName) : withStringLiterals(query, language, byName),
   })
 }

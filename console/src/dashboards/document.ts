@@ -22,6 +22,8 @@ export interface Variable {
   query?: unknown
   values?: unknown
   selected?: unknown
+  /** The tag whose values the query lists, if the console has written it. */
+  tagSource?: unknown
 }
 
 export interface Dashboard {

@@ -16,6 +16,7 @@ import { type Dashboard, isFlux } from './document'
 import { queriesOf, readCell } from './model'
 import { DashboardEditor, isOvertaken } from './editor'
 import { downloadTemplate } from './store'
+import { VariablesDialog } from './variables-dialog'
 
 /** An editor with unsaved edits outlives a visit to another page. Any other starts from the stored dashboard. */
 function useEditor(id: string): DashboardEditor {
@@ -83,7 +84,7 @@ function OpenDashboard(props: OpenProps): JSX.Element {
   const { dashboard, editor, parameters } = props
   const { saveError, hasEdits } = useShared(editor.state)
   const canEdit = dashboard.canWrite
-  const [dialog, setDialog] = useState<'rename' | 'delete'>()
+  const [dialog, setDialog] = useState<'variables' | 'rename' | 'delete'>()
   const [download, setDownload] = useState<{ error?: Error }>()
 
   const closeDialog = (): void => setDialog(undefined)
@@ -99,6 +100,9 @@ function OpenDashboard(props: OpenProps): JSX.Element {
       </button>
       {canEdit && (
         <>
+          <button type="button" onClick={() => setDialog('variables')}>
+            Variables…
+          </button>
           <OpeningButton dashboard={dashboard} editor={editor} parameters={parameters} />
           <button type="button" onClick={() => setDialog('rename')}>
             Rename…
@@ -126,6 +130,13 @@ function OpenDashboard(props: OpenProps): JSX.Element {
         parameters={parameters}
         onEdit={canEdit ? (charts) => editor.edit({ charts }) : undefined}
       />
+      {dialog === 'variables' && (
+        <VariablesDialog
+          variables={dashboard.variables}
+          onChange={(variables) => editor.edit({ variables })}
+          onClose={closeDialog}
+        />
+      )}
       {dialog === 'rename' && (
         <RenameDialog
           title="Rename the dashboard"

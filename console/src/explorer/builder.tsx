@@ -13,17 +13,21 @@ import {
   canHold,
   FUNCTIONS,
   filterValues,
+  filterVariables,
   HOLD_LIMITS,
   INTERVALS,
   type Selection,
   toggled,
   toggleField,
   toggleFilter,
+  toggleVariable,
 } from './selection'
 
 interface Props {
   source: Source
   selection: Selection
+  /** The names of the variables that can stand for the value of a tag. */
+  variables?: string[]
   onChange(selection: Selection): void
 }
 
@@ -128,9 +132,11 @@ function Aggregation({ selection, onChange, language }: Props & { language: Lang
   )
 }
 
-function Tag({ source, tag, selection, onChange }: Props & { tag: string }): JSX.Element {
+function Tag({ source, tag, selection, variables = [], onChange }: Props & { tag: string }): JSX.Element {
   const selected = filterValues(selection, tag)
-  const filterCount = selected.length
+  const usedVariables = filterVariables(selection, tag)
+  const offeredVariables = [...new Set([...variables, ...usedVariables])]
+  const filterCount = selected.length + usedVariables.length
   const [isOpen, setOpen] = useState(filterCount > 0)
   return (
     <>
@@ -148,6 +154,20 @@ function Tag({ source, tag, selection, onChange }: Props & { tag: string }): JSX
           Group by
         </button>
       </div>
+      {isOpen && offeredVariables.length > 0 && (
+        <fieldset class="values" aria-label={`Variables for ${tag}`}>
+          {offeredVariables.map((name) => (
+            <label key={name}>
+              <input
+                type="checkbox"
+                checked={usedVariables.includes(name)}
+                onChange={(): void => onChange(toggleVariable(selection, tag, name))}
+              />
+              <span>${name}</span> <small>variable</small>
+            </label>
+          ))}
+        </fieldset>
+      )}
       {isOpen && (
         <TagValues
           source={source}

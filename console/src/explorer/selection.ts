@@ -19,6 +19,8 @@ const HOLD_FUNCTIONS: Selection['function'][] = ['mean', 'min', 'max', 'last', '
 export interface TagFilter {
   tag: string
   values: string[]
+  /** The variables of a dashboard whose values the tag may have too. */
+  variables?: string[]
 }
 
 interface Filtered {
@@ -97,12 +99,19 @@ export function freeName(name: string, taken: string[]): string {
 export const tagColumns = (fields: string[], tags: string[]): [string, string][] =>
   tags.map((tag) => [tag, fields.includes(tag) ? freeName(`tag_${tag}`, [...fields, ...tags]) : tag])
 
+/** What InfluxQL and SQL compare a tag with. */
+const operands = ({ values, variables = [] }: TagFilter): string[] => [
+  ...values.map(literal),
+  ...variables.map((name) => `$${name}`),
+]
+
 function influxqlStatement(selection: Selection, policy: string | undefined): string {
   const { fields, filters, groupBy, function: wanted, interval } = selection
   const shadowed = new Set(selection.tagColumns.flatMap(([tag, column]) => (tag === column ? [] : [tag])))
-  const conditions = filters.map(({ tag, values }) => {
-    const comparisons = values.map(
-      (value) => `${identifier(tag)}${shadowed.has(tag) ? '::tag' : ''} = ${literal(value)}`,
+  const conditions = filters.map((filter) => {
+    const { tag } = filter
+    const comparisons = operands(filter).map(
+      (operand) => `${identifier(tag)}${shadowed.has(tag) ? '::tag' : ''} = ${operand}`,
     )
     return comparisons.length > 1 ? `(${comparisons.join(' OR ')})` : comparisons.join('')
   })
@@ -127,9 +136,7 @@ function sqlStatement(selection: CommonSelection, database: string, policy: stri
   const { fields, filters, groupBy, function: wanted, interval } = selection
   const columnsByTag = new Map(selection.tagColumns)
   const column = (tag: string): string => columnsByTag.get(tag) ?? tag
-  const conditions = filters.map(
-    ({ tag, values }) => `${identifier(column(tag))} IN (${values.map(literal).join(', ')})`,
-  )
+  const conditions = filters.map((filter) => `${identifier(column(filter.tag))} IN (${operands(filter).join(', ')})`)
   const table = source(selection.measurement, policy && `${database}/${policy}`)
   const from = `FROM ${table}\nWHERE ${['$time', ...conditions].join(' AND ')}`
   const tags = groupBy.map(column).map(identifier)
@@ -157,8 +164,10 @@ function sqlStatement(selection: CommonSelection, database: string, policy: stri
 
 function fluxScript(selection: CommonSelection, bucket: string): string {
   const { fields, filters, groupBy, function: wanted, interval } = selection
-  const filter = (column: string, values: string[]): string =>
-    `filter(fn: (r) => ${values.map((value) => `r[${fluxString(column)}] == ${fluxString(value)}`).join(' or ')})`
+  const filter = (column: string, values: string[], variables: string[] = []): string => {
+    const wantedValues = [...values.map(fluxString), ...variables.map((name) => `v.${name}`)]
+    return `filter(fn: (r) => ${wantedValues.map((value) => `r[${fluxString(column)}] == ${value}`).join(' or ')})`
+  }
   const pipeline = (selected: Field[], steps: string[]): string =>
     [
       `from(bucket: ${fluxString(bucket)})`,
@@ -168,7 +177,7 @@ function fluxScript(selection: CommonSelection, bucket: string): string {
         '_field',
         selected.map(({ name }) => name),
       ),
-      ...filters.map(({ tag, values }) => filter(tag, values)),
+      ...filters.map(({ tag, values, variables }) => filter(tag, values, variables)),
       `group(columns: [${['_field', ...groupBy].map(fluxString).join(', ')}])`,
       ...steps,
     ].join('\n  |> ')
@@ -221,7 +230,10 @@ export function readSelection(spec: QuerySpec): Selection | undefined {
       FUNCTIONS.includes(selection.function) &&
       INTERVALS.includes(selection.interval) &&
       (selection.hold === undefined || HOLD_LIMITS.includes(selection.hold))
-    return hasKnownChoices && texts.every(isText) ? supported(selection, spec) : undefined
+    const hasPlainVariables = selection.filters.every(({ variables = [] }) =>
+      variables.every((name) => /^\w+$/.test(name)),
+    )
+    return hasKnownChoices && hasPlainVariables && texts.every(isText) ? supported(selection, spec) : undefined
   } catch {
     return undefined
   }
@@ -239,11 +251,20 @@ export const toggled = <T>(items: T[], item: T): T[] =>
 export const filterValues = (selection: Filtered, tag: string): string[] =>
   selection.filters.find((filter) => filter.tag === tag)?.values ?? []
 
-export function toggleFilter<T extends Filtered>(selection: T, tag: string, value: string): T {
-  const values = toggled(filterValues(selection, tag), value)
+export const filterVariables = (selection: Filtered, tag: string): string[] =>
+  selection.filters.find((filter) => filter.tag === tag)?.variables ?? []
+
+function withFilter<T extends Filtered>(selection: T, tag: string, values: string[], variables: string[]): T {
   const others = selection.filters.filter((filter) => filter.tag !== tag)
-  return { ...selection, filters: values.length ? [...others, { tag, values }] : others }
+  const filter = variables.length ? { tag, values, variables } : { tag, values }
+  return { ...selection, filters: values.length || variables.length ? [...others, filter] : others }
 }
+
+export const toggleFilter = <T extends Filtered>(selection: T, tag: string, value: string): T =>
+  withFilter(selection, tag, toggled(filterValues(selection, tag), value), filterVariables(selection, tag))
+
+export const toggleVariable = (selection: Selection, tag: string, name: string): Selection =>
+  withFilter(selection, tag, filterValues(selection, tag), toggled(filterVariables(selection, tag), name))
 
 export function toggleField(selection: Selection, field: Field): Selection {
   const others = selection.fields.filter(({ name }) => name !== field.name)

@@ -12,8 +12,10 @@ import type { QuerySession, QueryState } from './session'
 
 interface Props {
   database: string
-  session: QuerySession
-  state: QueryState
+  session: Pick<QuerySession, 'explore' | 'select'>
+  state: Pick<QueryState, 'draft' | 'opening' | 'execution' | 'changeCount'>
+  /** The names of the variables that can stand for the value of a tag. */
+  variables?: string[]
 }
 
 const sourceKey = ({ measurement, policy }: Source): string => JSON.stringify([measurement, policy])
@@ -22,6 +24,7 @@ const sourceKey = ({ measurement, policy }: Source): string => JSON.stringify([m
 export function SchemaTree({
   database,
   session,
+  variables,
   state: { draft, opening, execution, changeCount },
 }: Props): JSX.Element {
   const [search, setSearch] = useDraft('measurement search', '')
@@ -88,6 +91,7 @@ export function SchemaTree({
                 <Builder
                   source={source}
                   selection={selection}
+                  variables={variables}
                   editedText={activeSelection(draft) ? undefined : draft.q}
                   changeCount={changeCount}
                   language={languageOf(draft)}

@@ -27,6 +27,8 @@ export interface Target {
   language?: Language
   /** Options for a Flux script, as a syntax tree. */
   extern?: unknown
+  /** The values of the parameters of InfluxQL or SQL, by name. */
+  values?: [string, string][]
 }
 
 /** Statements, and whether they may change something. */
@@ -42,10 +44,11 @@ export interface Statements {
  * text does. The text is in the body, because it may contain a password and proxies log addresses.
  */
 export function callOf({ text, target, isConfirmed }: Statements, parameters: Call['parameters'] = {}): Call {
+  const params = target.values?.length ? { params: JSON.stringify(Object.fromEntries(target.values)) } : undefined
   return {
     method: 'POST',
     parameters: { db: target.database, rp: target.policy || undefined, ...parameters, read_only: String(!isConfirmed) },
-    body: new URLSearchParams({ q: text }),
+    body: new URLSearchParams({ q: text, ...params }),
   }
 }
 

@@ -5,11 +5,18 @@ import { texts } from './stream'
 
 export const INCOMPLETE = "The result is incomplete: the connection broke. The node's log may give the cause."
 
+/** The node reads the value of a parameter as it reads a field of tab-separated text. */
+const escaped = (value: string): string =>
+  value.replaceAll('\\', '\\\\').replaceAll('\t', '\\t').replaceAll('\n', '\\n')
+
 /** Sends an SQL statement. SQL only reads, so it needs no confirmation. */
 export async function requestSql({ text, target }: Statements, format: string, signal?: AbortSignal) {
   const parameters = { db: target.database || undefined, format }
+  const body = new URLSearchParams({ q: text })
+  for (const [name, value] of target.values ?? []) body.set(`param_${name}`, escaped(value))
+
   try {
-    return await request('api/v1/sql', { method: 'POST', parameters, body: new URLSearchParams({ q: text }), signal })
+    return await request('api/v1/sql', { method: 'POST', parameters, body, signal })
   } catch (error) {
     if (!hasStatus(error, 501)) throw error
     throw new RequestError(501, `This node cannot run SQL, only InfluxQL: ${error.message}`)

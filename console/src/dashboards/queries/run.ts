@@ -5,6 +5,7 @@ import { type Range, rangeBounds, runningSince, usesVariable, withRange } from '
 import { Run } from '../../result/run'
 import { isFlux } from '../document'
 import { externOf } from './extern'
+import { withSqlPlaceholders } from './parameters'
 import { reducerFor } from './reduction'
 import { withLiterals } from './references'
 import type { Answer, QueryRequest } from './request'
@@ -21,7 +22,9 @@ async function effectiveRange(request: QueryRequest, signal: AbortSignal): Promi
 function prepare(request: QueryRequest, range: Range): Run {
   const { query, language, database, retentionPolicy, values } = request
   const text = language ? withRange(query, range, language) : query
-  if (!isFlux(request)) return new Run(text, { database, policy: retentionPolicy, language }, false)
+  const target = { database, policy: retentionPolicy, language, values }
+  if (language === 'influxql') return new Run(text, target, false)
+  if (language === 'sql') return new Run(withSqlPlaceholders(text), target, false)
 
   const extern = assignsV(query) ? undefined : externOf(query, values, range, Date.now())
   return new Run(text, { language: 'flux', extern }, false)

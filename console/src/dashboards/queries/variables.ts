@@ -2,6 +2,7 @@
 import type { Range } from '../../influxql/range'
 import { cellText } from '../../result/table'
 import { asList, asRecord, asText, isFlux, type Variable } from '../document'
+import { namesInPatterns, parameterNames } from './parameters'
 import type { AnswerOf } from './queue'
 import { hasParameterV, referencesIn } from './references'
 import { type Answer, type QueryRequest, type ReducedQuery, requestFor } from './request'
@@ -84,12 +85,25 @@ export class Variables {
     return this.definitions.find((definition) => definition.name === name)
   }
 
+  private namesIn(query: ReducedQuery): string[] {
+    if (!isFlux(query)) return parameterNames(query.query, query.language)
+
+    return referencesIn(query.query)
+      .map(({ name }) => name)
+      .filter((name) => this.definitionOf(name) || !hasParameterV(query.query))
+  }
+
   /** The request for a query, once all the variables that it uses have values. */
   request(query: ReducedQuery): Outcome<QueryRequest> {
-    const references = isFlux(query) ? referencesIn(query.query) : []
-    const names = [...new Set(references.map(({ name }) => name))].filter(
-      (name) => this.definitionOf(name) || !hasParameterV(query.query),
-    )
+    const inPatterns = isFlux(query) ? [] : namesInPatterns(query.query, query.language)
+    const misplaced = inPatterns.find((name) => this.definitionOf(name))
+    if (misplaced) {
+      return {
+        failure: `A regular expression cannot contain a variable. Write = $${misplaced} instead of =~ /^$${misplaced}$/.`,
+      }
+    }
+
+    const names = [...new Set(this.namesIn(query))]
     const outcomes = names.map((name) => ({ name, outcome: this.choices(name) }))
 
     const values: [string, string][] = []
