@@ -42,8 +42,11 @@ export function groupByScale(lines: Line[], ratio: number = MAX_SCALE_RATIO): Li
   return charts.size > MAX_CHARTS ? groupByScale(lines, ratio * MAX_SCALE_RATIO) : [...charts.values()]
 }
 
-/** The heights of lines that each lie on top of those after them. Lines that are switched off add nothing. */
-export function stacked(lines: Pick<Line, 'label' | 'values'>[], hiddenLines: Set<string>): Value[][] {
+/** The heights of lines that each lie on top of those after them. Lines that are switched off, or on the right axis, add nothing. */
+export function stacked(
+  lines: Pick<Line, 'label' | 'values' | 'isOnRightAxis'>[],
+  hiddenLines: Set<string>,
+): Value[][] {
   const totals: number[] = []
   const raise = (value: Value, point: number): Value => {
     if (typeof value !== 'number') return value
@@ -54,7 +57,7 @@ export function stacked(lines: Pick<Line, 'label' | 'values'>[], hiddenLines: Se
 
   return [...lines]
     .reverse()
-    .map(({ label, values }) => (hiddenLines.has(label) ? values : values.map(raise)))
+    .map(({ label, values, isOnRightAxis }) => (hiddenLines.has(label) || isOnRightAxis ? values : values.map(raise)))
     .reverse()
 }
 

@@ -41,7 +41,7 @@ export interface PlotSettings extends TimeAxis {
   /** Whether each line lies on top of the lines after it. */
   isStacked?: boolean
   /** How a value is shown under the pointer. */
-  valueText?(value: number): string
+  valueText?(value: number, isOnRightAxis?: boolean): string
   /** Changes the options before the chart is drawn. */
   adjust?(options: uPlot.Options): void
 }
@@ -72,7 +72,7 @@ export const lineParts = ({ times, isStepped, spansPauses }: PlotSettings, value
 
 function lineSeries(
   settings: PlotSettings,
-  { label, values }: PlotSettings['lines'][number],
+  { label, values, isOnRightAxis }: PlotSettings['lines'][number],
   index: number,
   sharedCharacters: number,
 ): uPlot.Series {
@@ -87,14 +87,16 @@ function lineSeries(
   const common: uPlot.Series = {
     label: legendName(label, sharedCharacters),
     stroke,
+    scale: isOnRightAxis ? 'y2' : 'y',
     show: !hiddenLines.has(label),
     // The legend shows a line's own value, also where a stack draws it higher.
     value: (_, __, ___, point): string => {
       const value = point === null ? undefined : values[point]
-      return typeof value === 'number' ? valueText(value) : ''
+      return typeof value === 'number' ? valueText(value, isOnRightAxis) : ''
     },
   }
-  if (hasBars) {
+  // Bars of two axes would cover each other.
+  if (hasBars && !isOnRightAxis) {
     return { ...common, paths: barPaths(times), width: 0, fill: colour(isStacked ? 1 : 0.7), points: { show: false } }
   }
 

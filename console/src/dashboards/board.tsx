@@ -2,11 +2,10 @@
 import type { JSX } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { rangeOf, rangeText } from '../influxql/range'
-import { link } from '../route'
 import { useShared } from '../shared'
 import { zone } from '../time/zone'
 import { choose, chosenLabels, chosenRange, queryLink, useKeptGuesses, withOpening } from './address'
-import { Cell } from './cell'
+import { Cell, requestsOf } from './cell'
 import { type CellEdits, CellMenu } from './cell-menu'
 import { Controls, VariableNotices } from './controls'
 import { RenameDialog } from './dialogs'
@@ -14,16 +13,16 @@ import type { Dashboard, DashboardCell } from './document'
 import { type CellModel, cellName, queriesOf, readCell } from './model'
 import { moved, placesOf } from './layout'
 import { QueryQueue, useAnswers } from './queries/queue'
-import { reductionOf } from './queries/reduction'
-import { type QueryRequest, requestFor } from './queries/request'
+import { requestFor } from './queries/request'
 import { runQuery } from './queries/run'
-import { type Outcome, Variables } from './queries/variables'
+import { Variables } from './queries/variables'
 
 interface Props {
   dashboard: Dashboard
   parameters: Record<string, string>
   /** Missing if the user may not change dashboards. */
   onEdit?(cells: DashboardCell[]): void
+  onOpenEditor(index: number): void
 }
 
 interface Removal {
@@ -48,7 +47,7 @@ function useZoom(range: string | undefined): { onRange(from: number, to: number)
   }
 }
 
-export function Board({ dashboard, parameters: chosen, onEdit }: Props): JSX.Element {
+export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: Props): JSX.Element {
   const parameters = withOpening(chosen, dashboard)
   const cells = dashboard.charts
   const models = useMemo(() => cells.map(readCell), [cells])
@@ -64,9 +63,7 @@ export function Board({ dashboard, parameters: chosen, onEdit }: Props): JSX.Ele
 
   const { variables, requests } = useAnswers(queue, true, (answerOf) => {
     const variables = new Variables(dashboard.variables, chosenLabels(parameters), range, answerOf)
-    const requestsOf = (cell: CellModel): Outcome<QueryRequest>[] =>
-      queriesOf(cell).map((query) => variables.request({ ...query, reduction: reductionOf(cell) }))
-    return { variables, requests: models.map(requestsOf) }
+    return { variables, requests: models.map((cell) => requestsOf(cell, variables)) }
   })
   useKeptGuesses(chosen, variables.guesses)
 
@@ -75,6 +72,7 @@ export function Board({ dashboard, parameters: chosen, onEdit }: Props): JSX.Ele
   const editsOf = (index: number, cell: CellModel): CellEdits => ({
     canMove: (move) => moved(cells, index, move) !== undefined,
     change: (options) => change(index, options),
+    openEditor: () => onOpenEditor(index),
     rename: () => {
       setMenu(undefined)
       setRenamedIndex(index)
@@ -104,10 +102,7 @@ export function Board({ dashboard, parameters: chosen, onEdit }: Props): JSX.Ele
         <p class="note lead">“{parameters.range}” is not a time range, so the last hour is shown.</p>
       )}
       {cells.length === 0 && (
-        <p class="empty">
-          This dashboard has no cells. Make a chart on the <a href={link('query')}>Query page</a>, and click “Add to
-          dashboard…”.
-        </p>
+        <p class="empty">This dashboard has no cells.{onEdit && ' Click “New cell” to add one.'}</p>
       )}
       <div class="cell-grid">
         {places.map((place) => (

@@ -22,6 +22,7 @@ export interface CellEdits {
   move(move: Move): void
   change(options: DashboardCell): void
   rename(): void
+  openEditor(): void
 }
 
 interface Props {
@@ -68,6 +69,9 @@ function KindSelect({ cell, edits }: { cell: CellModel; edits: CellEdits }): JSX
 function EditButtons({ cell, edits }: { cell: CellModel; edits: CellEdits }): JSX.Element {
   return (
     <>
+      <button type="button" onClick={edits.openEditor}>
+        Edit…
+      </button>
       {cell.kind !== 'Markdown' && (
         <>
           <button type="button" onClick={edits.rename}>

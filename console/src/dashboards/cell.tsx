@@ -2,11 +2,12 @@ import type { JSX } from 'preact'
 import { useEffect, useErrorBoundary, useId, useRef, useState } from 'preact/hooks'
 import type { TimeAxis } from '../chart/plot'
 import { moment } from '../format'
-import { type CellModel, cellName } from './model'
 import type { Place } from './layout'
+import { type CellModel, cellName, queriesOf } from './model'
 import { type QueryQueue, useAnswers } from './queries/queue'
+import { reductionOf } from './queries/reduction'
 import type { Answer, QueryRequest } from './queries/request'
-import type { Outcome } from './queries/variables'
+import type { Outcome, Variables } from './queries/variables'
 import { Note } from './views/note'
 import { Message, Remark, View } from './views/view'
 
@@ -19,8 +20,12 @@ interface Props extends Omit<TimeAxis, 'span'> {
   /** One for each of the cell's queries. */
   requests: Outcome<QueryRequest>[]
   queue: QueryQueue
-  onMenu(button: HTMLElement): void
+  /** Missing in a preview. */
+  onMenu?(button: HTMLElement): void
 }
+
+export const requestsOf = (cell: CellModel, variables: Variables): Outcome<QueryRequest>[] =>
+  queriesOf(cell).map((query) => variables.request({ ...query, reduction: reductionOf(cell) }))
 
 function useIsNear(element: { current: HTMLElement | null }): boolean {
   const [isNear, setNear] = useState(false)
@@ -95,15 +100,17 @@ export function Cell(props: Props): JSX.Element {
         <h2 id={titleId} title={name}>
           {name}
         </h2>
-        <button
-          type="button"
-          class="quiet"
-          aria-label={`Menu of ${name}`}
-          aria-haspopup="dialog"
-          onClick={(event) => onMenu(event.currentTarget)}
-        >
-          ⋯
-        </button>
+        {onMenu && (
+          <button
+            type="button"
+            class="quiet"
+            aria-label={`Menu of ${name}`}
+            aria-haspopup="dialog"
+            onClick={(event) => onMenu(event.currentTarget)}
+          >
+            ⋯
+          </button>
+        )}
       </header>
       <Body {...props} isNear={isNear} />
     </article>

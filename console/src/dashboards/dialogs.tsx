@@ -3,7 +3,8 @@ import { useState } from 'preact/hooks'
 import { TextField } from '../parts/form-fields'
 import { Modal } from '../parts/modal'
 import { Problem } from '../parts/problem'
-import { deleteDashboard, downloadTemplate, type ListedDashboard } from './store'
+import { go } from '../route'
+import { createDashboard, deleteDashboard, downloadTemplate, type ListedDashboard } from './store'
 
 interface RenameProps {
   title: string
@@ -27,6 +28,34 @@ export function RenameDialog({ title, name: oldName, onRename, onClose }: Rename
         <footer>
           <button type="submit" class="primary" disabled={!name.trim()}>
             Rename
+          </button>
+        </footer>
+      </form>
+    </Modal>
+  )
+}
+
+export function NewDashboardDialog({ onClose }: { onClose(): void }): JSX.Element {
+  const [name, setName] = useState('')
+  const [saving, setSaving] = useState<{ isRunning?: boolean; error?: Error }>({})
+
+  const submit = (event: Event): void => {
+    event.preventDefault()
+    setSaving({ isRunning: true })
+    createDashboard({ name: name.trim(), charts: [], variables: [] }).then(
+      ({ id }) => go('dashboards', { id }),
+      (error: Error) => setSaving({ error }),
+    )
+  }
+
+  return (
+    <Modal title="New dashboard" onClose={onClose}>
+      <form class="stack" onSubmit={submit}>
+        <TextField label="Name" isFirst value={name} onChange={setName} />
+        <Problem error={saving.error} />
+        <footer>
+          <button type="submit" class="primary" disabled={!name.trim() || saving.isRunning}>
+            Create
           </button>
         </footer>
       </form>

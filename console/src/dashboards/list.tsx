@@ -10,7 +10,7 @@ import { Problem } from '../parts/problem'
 import { link } from '../route'
 import { useAccess } from '../server/access'
 import { dashboardLink } from './address'
-import { DeleteDialog } from './dialogs'
+import { DeleteDialog, NewDashboardDialog } from './dialogs'
 import { DashboardPage } from './page'
 import { type ImportReport, importDashboards, type ListedDashboard, listDashboards } from './store'
 
@@ -72,6 +72,7 @@ function DashboardList(): JSX.Element {
   const loaded = useLoaded('dashboards', listDashboards)
   const canCreate = useAccess().dashboards.write
   const [imported, setImported] = useState<{ report?: ImportReport; error?: Error }>({})
+  const [isCreating, setCreating] = useState(false)
   const [doomed, setDoomed] = useState<ListedDashboard>()
 
   const importFile = async (input: HTMLInputElement): Promise<void> => {
@@ -109,16 +110,18 @@ function DashboardList(): JSX.Element {
     { name: 'Cells', kind: 'number', cell: ({ cells }) => count(cells.length) },
     { name: '', kind: 'action', cell: (dashboard) => dashboard.canWrite && deleteButton(dashboard) },
   ]
-  const advice = (
+  const advice = ' Click “New dashboard…”, or import a template of InfluxDB.'
+  const tools = (
     <>
-      {' '}
-      Make a chart on the <a href={link('query')}>Query page</a> and click “Add to dashboard…”, or import a template of
-      InfluxDB.
+      <button type="button" onClick={() => setCreating(true)}>
+        New dashboard…
+      </button>
+      {importButton}
     </>
   )
 
   return (
-    <Page title="Dashboards" tools={canCreate && importButton}>
+    <Page title="Dashboards" tools={canCreate && tools}>
       <Problem error={imported.error} />
       {imported.report && <ImportOutcome report={imported.report} />}
       <List
@@ -128,6 +131,7 @@ function DashboardList(): JSX.Element {
         columns={columns}
         empty={<span class="hint">No dashboards yet.{canCreate && advice}</span>}
       />
+      {isCreating && <NewDashboardDialog onClose={() => setCreating(false)} />}
       {doomed && (
         <DeleteDialog
           dashboard={doomed}

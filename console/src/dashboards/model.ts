@@ -18,6 +18,9 @@ export type Kind = keyof typeof KINDS
 /** InfluxDB's limit. */
 export const DECIMAL_PLACES_MAX = 10
 
+/** The limits of a gauge that has none of its own. */
+export const GAUGE_LIMITS = { min: 0, max: 100 }
+
 const FACTORS = new Map([
   ['10', 1000],
   ['2', 1024],

@@ -13,8 +13,21 @@ import type { Kind } from './model'
 const SIZES: Partial<Record<Kind, { width: number; height: number }>> = {
   Single_Stat: { width: 3, height: 2 },
   Gauge: { width: 3, height: 3 },
+  Mosaic: { width: 6, height: 2 },
+  Markdown: { width: 3, height: 2 },
 }
 const CHART_SIZE = { width: 6, height: 3 }
+
+export const sizeOf = (kind: Kind = 'Xy'): { width: number; height: number } => SIZES[kind] ?? CHART_SIZE
+
+/** The cell with which the editor begins. */
+export const blankCell = (): DashboardCell => ({
+  kind: 'Xy',
+  name: '',
+  queries: [{ query: '', language: languageOf({}) }],
+  axes: [{ name: 'x' }, { name: 'y' }],
+  geom: 'line',
+})
 
 /** Whether the page draws bars that rank the rows, and whether it draws lines. */
 function drawing({ spec, run }: Execution): { isRanking: boolean; hasLines: boolean } {
@@ -40,17 +53,18 @@ export const suggestedName = ({ spec }: Execution): string => activeSelection(sp
 export function newCell(execution: Execution, name: string, kind: Kind): DashboardCell {
   const { spec } = execution
   const language = languageOf(spec)
+  const selection = activeSelection(spec) && spec.selection
   const query: CellQuery = {
     query: spec.q ?? '',
     language,
-    ...(language !== 'flux' && { database: spec.db, retentionPolicy: spec.rp }),
+    ...((language !== 'flux' || selection) && { database: spec.db, retentionPolicy: spec.rp }),
   }
 
   return {
     kind,
     name,
-    ...(SIZES[kind] ?? CHART_SIZE),
-    queries: [query],
+    ...sizeOf(kind),
+    queries: [{ ...query, selection }],
     // InfluxDB refuses a chart without these.
     axes: [{ name: 'x' }, { name: 'y' }],
     geom: suggestedGeometry(query.query, language),

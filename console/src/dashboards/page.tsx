@@ -1,7 +1,7 @@
 /** The page of one dashboard. */
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
-import { draftOf } from '../drafts'
+import { draftOf, useDraft } from '../drafts'
 import { DEFAULT_RANGE } from '../explorer/query-spec'
 import { Loading } from '../parts/list'
 import { Page } from '../parts/page'
@@ -11,10 +11,13 @@ import { hasStatus } from '../server/request'
 import { useShared } from '../shared'
 import { useRememberedChoices, withOpening } from './address'
 import { Board } from './board'
+import { type CellDraft, hasChanges, withDraft } from './cell-editor/draft'
+import { CellEditor } from './cell-editor/page'
 import { DeleteDialog, RenameDialog } from './dialogs'
 import { type Dashboard, isFlux } from './document'
 import { queriesOf, readCell } from './model'
 import { DashboardEditor, isOvertaken } from './editor'
+import { blankCell } from './new-cell'
 import { downloadTemplate } from './store'
 import { VariablesDialog } from './variables-dialog'
 
@@ -80,8 +83,45 @@ function OpeningButton({ dashboard, editor, parameters }: OpenProps): JSX.Elemen
   )
 }
 
-function OpenDashboard(props: OpenProps): JSX.Element {
-  const { dashboard, editor, parameters } = props
+/** Shows the dashboard, or the editor of one of its cells. */
+function OpenDashboard({ dashboard, editor, parameters }: OpenProps): JSX.Element {
+  const key = `cell of dashboard ${dashboard.id}`
+  const [draft, setDraft] = useDraft<CellDraft | undefined>(key, undefined)
+
+  // The browser's Back button cannot be made to ask, so a draft with changes waits for the user's return.
+  useEffect(
+    () => () => {
+      const kept = draftOf<CellDraft>(key)
+      if (kept.value && !hasChanges(kept.value)) kept.value = undefined
+    },
+    [key],
+  )
+
+  const openEditor = (index?: number): void => {
+    const original = dashboard.charts[index ?? -1] ?? blankCell()
+    setDraft({ index, original, edited: original })
+  }
+  if (!draft)
+    return <Overview dashboard={dashboard} editor={editor} parameters={parameters} onOpenEditor={openEditor} />
+
+  const save = (): void => {
+    if (draft.index === undefined || hasChanges(draft)) editor.edit({ charts: withDraft(dashboard.charts, draft) })
+    setDraft(undefined)
+  }
+  return (
+    <CellEditor
+      draft={draft}
+      definitions={dashboard.variables}
+      parameters={withOpening(parameters, dashboard)}
+      onChange={setDraft}
+      onSave={save}
+      onClose={() => setDraft(undefined)}
+    />
+  )
+}
+
+function Overview(props: OpenProps & { onOpenEditor(index?: number): void }): JSX.Element {
+  const { dashboard, editor, parameters, onOpenEditor } = props
   const { saveError, hasEdits } = useShared(editor.state)
   const canEdit = dashboard.canWrite
   const [dialog, setDialog] = useState<'variables' | 'rename' | 'delete'>()
@@ -100,6 +140,9 @@ function OpenDashboard(props: OpenProps): JSX.Element {
       </button>
       {canEdit && (
         <>
+          <button type="button" onClick={() => onOpenEditor()}>
+            New cell
+          </button>
           <button type="button" onClick={() => setDialog('variables')}>
             Variables…
           </button>
@@ -128,6 +171,7 @@ function OpenDashboard(props: OpenProps): JSX.Element {
       <Board
         dashboard={dashboard}
         parameters={parameters}
+        onOpenEditor={onOpenEditor}
         onEdit={canEdit ? (charts) => editor.edit({ charts }) : undefined}
       />
       {dialog === 'variables' && (

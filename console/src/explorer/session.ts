@@ -293,13 +293,13 @@ function prepare(spec: QuerySpec, editorText: string): Execution {
 }
 
 /** Applies a change of settings, also to the statement if the tree has built it. */
-function withChange(spec: QuerySpec, change: QuerySpec): QuerySpec {
+export function withChange(spec: QuerySpec, change: QuerySpec): QuerySpec {
   const selection = activeSelection(spec)
   return selection ? withSelection({ ...spec, ...change }, selection) : { ...spec, ...change }
 }
 
 /** Drops the selection together with the statement that it built. */
-const withoutSelection = (spec: QuerySpec): QuerySpec => ({
+export const withoutSelection = (spec: QuerySpec): QuerySpec => ({
   ...spec,
   q: activeSelection(spec) ? undefined : spec.q,
   selection: undefined,

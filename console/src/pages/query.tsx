@@ -8,13 +8,13 @@ import { failureMessage, Outcome } from '../explorer/outcome'
 import { type QuerySpec, timeRange } from '../explorer/query-spec'
 import { activeSelection } from '../explorer/selection'
 import { QuerySession, type QueryState } from '../explorer/session'
+import { StatementEditor } from '../explorer/statement-editor'
 import { RangeSelect, RefreshSelect, ZoneSelect } from '../explorer/time-controls'
 import { SchemaTree } from '../explorer/tree'
 import { definesTask } from '../flux/script'
 import { rangeText, usesRange } from '../influxql/range'
 import { explained, hasPassword } from '../influxql/statements'
 import { type Language, languageOf, rememberLanguage } from '../language'
-import { type Choices, Editor } from '../parts/editor'
 import { LanguageSelect } from '../parts/language'
 import { Problem } from '../parts/problem'
 import { Results } from '../parts/results'
@@ -22,19 +22,8 @@ import { DatabaseSelect, PolicySelect, useDatabase } from '../parts/target'
 import type { Progress } from '../result/run'
 import { link } from '../route'
 import { DASHBOARDS_DATABASE, useAccess } from '../server/access'
-import { choicesAt } from '../server/choices'
-import { fluxChoicesAt } from '../server/flux-choices'
-import { sqlChoicesAt } from '../server/sql-choices'
 import { Shared, useShared } from '../shared'
 import { setZone, type Zone, zoneName } from '../time/zone'
-
-const EXAMPLES: Record<Language, string> = {
-  influxql: 'SELECT mean("usage") FROM "cpu" WHERE $time GROUP BY time($interval), "host"',
-  sql: 'SELECT toStartOfInterval(time, $interval) AS t, host, avg(usage) FROM cpu WHERE $time GROUP BY t, host ORDER BY t',
-  flux: 'from(bucket: "db") |> range(start: v.timeRangeStart, stop: v.timeRangeStop) |> aggregateWindow(every: v.windowPeriod, fn: mean)',
-}
-
-const COMPLETIONS = { influxql: choicesAt, sql: sqlChoicesAt, flux: fluxChoicesAt }
 
 const NO_PROGRESS = new Shared<Progress | undefined>(undefined)
 
@@ -193,19 +182,14 @@ function Statements({ session, state, database }: PartProps): JSX.Element {
   const language = languageOf(draft)
   const explain = explanation(text, language)
   const run = (): void => void session.run(database)
-  const complete = (text: string, index: number): Promise<Choices | undefined> =>
-    COMPLETIONS[language](text, index, database, draft.rp)
   return (
     <div class="ask">
-      <Editor
-        text={text}
-        label="Statements"
-        language={language}
-        placeholder={EXAMPLES[language]}
+      <StatementEditor
+        spec={draft}
+        database={database}
         error={useErrorMarker(state)}
         onChange={(typed): void => session.type(typed, database)}
         onRun={run}
-        choicesAt={complete}
       />
       <div class="tools">
         <button type="button" class="primary" disabled={!text.trim()} title="Ctrl+Enter or ⌘+Enter" onClick={run}>

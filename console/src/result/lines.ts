@@ -7,7 +7,7 @@ export type Value = number | null | undefined
 export interface Lines {
   times: Float64Array
   /** Lines with the same `quantity` come from the same column of the same measurement. */
-  lines: { label: string; quantity: string; values: Value[] }[]
+  lines: { label: string; quantity: string; values: Value[]; isOnRightAxis?: boolean }[]
   /** How many values are not drawn, because their line has another one in the same millisecond. */
   mergedCount: number
   /** Whether there are more lines than shown. */

@@ -66,10 +66,18 @@ function fittingTimeLabels(plot: uPlot, ticks: number[], _: number, stepPx: numb
   )
 }
 
+function valueAxis(plain: uPlot.Axis | undefined, options: AxisOptions): uPlot.Axis {
+  return {
+    ...withLabel(plain, options),
+    values: (_, ticks, __, ___, step) => tickLabels(ticks, step, options),
+    ...(options.factor === 1024 && { incrs: BINARY_STEPS }),
+  }
+}
+
 function adjust(options: uPlot.Options, cell: CellModel, includesZero: boolean, isNear: () => boolean): void {
   const x = axisOptions(cell, 'x')
   const y = axisOptions(cell, 'y')
-  const [timeAxis, valueAxis] = options.axes ?? []
+  const [timeAxis, plainAxis] = options.axes ?? []
 
   options.axes = [
     {
@@ -80,16 +88,18 @@ function adjust(options: uPlot.Options, cell: CellModel, includesZero: boolean, 
       ticks: { ...timeAxis?.ticks, size: 4 },
       values: fittingTimeLabels,
     },
-    {
-      ...withLabel(valueAxis, y),
-      values: (_, ticks, __, ___, step) => tickLabels(ticks, step, y),
-      ...(y.factor === 1024 && { incrs: BINARY_STEPS }),
-    },
+    valueAxis(plainAxis, y),
   ]
   options.padding = PADDING_PX
   options.scales = {
     x: x.min !== undefined && x.max !== undefined ? { range: [x.min, x.max] } : (options.scales?.x ?? {}),
     y: { range: valueRange(y, includesZero) },
+  }
+
+  if (options.series.some(({ scale }) => scale === 'y2')) {
+    const right = axisOptions(cell, 'y2')
+    options.axes.push({ ...valueAxis(plainAxis, right), scale: 'y2', side: 1, grid: { show: false } })
+    options.scales.y2 = { range: valueRange(right, false) }
   }
 
   // Only the cursor is shared. A selection would otherwise set the range once for each chart.
@@ -120,7 +130,7 @@ export function CellChart(props: Props): JSX.Element {
   const hiddenLines = useMemo(() => new Set<string>(), [])
   const isDark = useMedia('(prefers-color-scheme: dark)')
   const zone = useShared(chosenZone)
-  const optionsKey = JSON.stringify([cell.geometry, cell.isStacked, cell.isShaded, cell.axes])
+  const optionsKey = JSON.stringify([cell.geometry, cell.isStacked, cell.isShaded, cell.axes, cell.decimalPlaces])
 
   useLayoutEffect(() => {
     const element = container.current
@@ -130,7 +140,8 @@ export function CellChart(props: Props): JSX.Element {
     const plotHeight = (): number => element.clientHeight - fitLegend(element, lines.lines)
     const isStacked = cell.isStacked
     const hasBars = cell.geometry === 'bar'
-    const valueAxis = axisOptions(cell, 'y')
+    // The decimals of a chart with a single value are those of that value.
+    const decimalPlaces = cell.kind === 'Xy' ? cell.decimalPlaces : undefined
     const settings: PlotSettings = {
       times: lines.times,
       // The first line is the lowest of a stack, and the plot draws that one last.
@@ -146,7 +157,8 @@ export function CellChart(props: Props): JSX.Element {
       isStepped: cell.geometry === 'step',
       spansPauses: !isFromQueryPage(cell),
       isShaded: cell.isShaded,
-      valueText: (value) => legendText(value, valueAxis),
+      valueText: (value, isOnRightAxis) =>
+        legendText(value, axisOptions(cell, isOnRightAxis ? 'y2' : 'y'), decimalPlaces),
       onRange: (from, to) => latest.current.onRange?.(from, to),
       adjust: (options) => adjust(options, cell, hasBars || isStacked, () => latest.current.isNear),
     }

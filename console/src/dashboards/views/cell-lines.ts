@@ -38,6 +38,7 @@ interface NamedLine extends Pick<Line, 'times' | 'values'> {
   nameParts: Map<string, string>
   /** Its name if nothing tells it from other lines. */
   plainName: string
+  result: Result
 }
 
 /** The measurement and the field apart, so that a measurement which all lines share can be left out. */
@@ -106,6 +107,7 @@ function namedLines({ series, timePlace, columns }: LineSource, result: Result):
     times,
     values,
     plainName: plainName || column,
+    result,
     nameParts: new Map([['result', result.name ?? ''], ...quantityParts(series), ...tags, ['column', column]]),
   }))
 }
@@ -126,7 +128,7 @@ function labelsOf(lines: NamedLine[]): string[] {
 }
 
 /** The lines of a chart; `undefined` if no series has both times and numbers. */
-export function cellLines(results: Result[], options: LineOptions): Lines | undefined {
+export function cellLines(results: Result[], options: LineOptions, onRightAxis: Result[] = []): Lines | undefined {
   const found = results.flatMap((result) =>
     lineSources(result.table, options).flatMap((source) => namedLines(source, result)),
   )
@@ -137,7 +139,12 @@ export function cellLines(results: Result[], options: LineOptions): Lines | unde
   const { times, values, mergedCount } = align(drawn)
   return {
     times,
-    lines: values.map((values, index) => ({ label: labels[index] ?? '', quantity: '', values })),
+    lines: values.map((values, index) => ({
+      label: labels[index] ?? '',
+      quantity: '',
+      values,
+      isOnRightAxis: onRightAxis.some((result) => result === drawn[index]?.result),
+    })),
     mergedCount,
     isCut: values.length < found.length,
   }

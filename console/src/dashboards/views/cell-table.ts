@@ -15,8 +15,10 @@ class CellTable extends Table {
 
   override text(row: number, column: Column, zone: Zone): string {
     const cell = this.cell(row, column)
-    const isRounded = isNumber(cell) && this.options.decimalPlaces !== undefined
-    return isRounded ? numberText(cell, this.options) : super.text(row, column, zone)
+    if (!isNumber(cell)) return super.text(row, column, zone)
+
+    const { decimalPlaces, suffix } = this.options
+    return (decimalPlaces === undefined ? cellText(cell) : numberText(cell, this.options)) + suffix
   }
 }
 

@@ -1,9 +1,8 @@
 import type { JSX } from 'preact'
 import { legendValue } from '../../chart/labels'
-import type { CellModel, Threshold } from '../model'
+import { type CellModel, GAUGE_LIMITS, type Threshold } from '../model'
 import { reachedThreshold, thresholdsOf, valueText } from './numbers'
 
-const DEFAULT_LIMITS = { min: 0, max: 100 }
 /** The size of the value's text, and how many characters fit at that size. */
 const TEXT = { size: 26, fittingLength: 8 }
 
@@ -40,8 +39,8 @@ function zonesOf(cell: CellModel): Threshold[] {
 }
 
 export function Gauge({ value, cell }: { value: number | bigint; cell: CellModel }): JSX.Element {
-  const min = thresholdsOf(cell, 'min')[0]?.value ?? DEFAULT_LIMITS.min
-  const max = thresholdsOf(cell, 'max')[0]?.value ?? DEFAULT_LIMITS.max
+  const min = thresholdsOf(cell, 'min')[0]?.value ?? GAUGE_LIMITS.min
+  const max = thresholdsOf(cell, 'max')[0]?.value ?? GAUGE_LIMITS.max
   const share = (point: number): number => Math.min(Math.max((point - min) / (max - min) || 0, 0), 1)
 
   const zones = zonesOf(cell)

@@ -20,7 +20,7 @@ function automaticPlaces(value: number | bigint): number {
   return Math.min(2 + Math.max(leadingZeros, 0), DECIMAL_PLACES_MAX)
 }
 
-export function numberText(value: number | bigint, cell: CellModel): string {
+export function numberText(value: number | bigint, cell: Pick<CellModel, 'decimalPlaces'>): string {
   // A small negative number must not become "-0.00".
   return fixedFormat(cell.decimalPlaces ?? automaticPlaces(value))
     .format(value)

@@ -85,7 +85,9 @@ function Values({ drawn: { plot, settings }, pointer }: { drawn: DrawnPlot; poin
 
   // The plot's own data has the heights of a stack.
   const distance = ({ line, point }: { line: number; point: number }): number =>
-    Math.abs(area.top + plot.valToPos(plot.data[line + 1]?.[point] ?? 0, 'y') - pointer.y)
+    Math.abs(
+      area.top + plot.valToPos(plot.data[line + 1]?.[point] ?? 0, plot.series[line + 1]?.scale ?? 'y') - pointer.y,
+    )
   const rowsMax = pointer.isTouch ? ROWS_MAX.touch : ROWS_MAX.mouse
   const nearest = [...readings.points].sort((a, b) => distance(a) - distance(b)).slice(0, rowsMax)
   const omittedCount = readings.points.length - nearest.length
@@ -98,7 +100,7 @@ function Values({ drawn: { plot, settings }, pointer }: { drawn: DrawnPlot; poin
           <span>{lines[line]?.label}</span>
           <b>
             {!isExact && '≈ '}
-            {valueText(lines[line]?.values[point] ?? 0)}
+            {valueText(lines[line]?.values[point] ?? 0, lines[line]?.isOnRightAxis)}
           </b>
         </p>
       ))}

@@ -11,7 +11,7 @@ import { isNumber } from '../../result/lines'
 import { type Result, ROWS_MAX } from '../../result/run'
 import { STATES_MAX, statesOf } from '../../result/states'
 import type { Table } from '../../result/table'
-import { type CellModel, isChart, isFromQueryPage, isSingleValue } from '../model'
+import { activeQueries, type CellModel, isChart, isFromQueryPage, isSingleValue } from '../model'
 import type { Answer } from '../queries/request'
 import { CellChart } from './cell-chart'
 import { cellLines, hasNumericX, lineOptionsOf } from './cell-lines'
@@ -128,15 +128,20 @@ function Chart(props: DataProps): JSX.Element {
   const span = answers.find((answer) => answer.span)?.span
   const runningSince = answers.find((answer) => answer.runningSince !== undefined)?.runningSince
 
+  const sides = activeQueries(cell).map(({ isOnRightAxis }) => isOnRightAxis)
   const { found, drawable, bars } = useMemo(() => {
-    const found = cellLines(results, lineOptionsOf(cell))
+    const found = cellLines(
+      results,
+      lineOptionsOf(cell),
+      answers.filter((_, index) => sides[index]).flatMap(({ results }) => results),
+    )
     const mayBeRanking = isFromQueryPage(cell) && !isReduced && tables.length === 1 && cell.isRanking
     return {
       found,
       drawable: found && { times: found.times, lines: found.lines.filter(isDrawable) },
       bars: mayBeRanking && tables[0] ? barsOf(tables[0], false) : undefined,
     }
-  }, [results, cell.xCol, cell.yCol, cell.isRanking, isFromQueryPage(cell)])
+  }, [results, cell.xCol, cell.yCol, cell.isRanking, isFromQueryPage(cell), sides.join()])
 
   if (bars) return <BarChart bars={bars} />
   if (hasNumericX(results, cell)) return <Undrawn {...props} reason="Only charts over time are drawn." />

@@ -1,0 +1,32 @@
+/** The options that the editor suggests from a cell's query and its data. */
+import { activeSelection } from '../../explorer/selection'
+import { statementSource } from '../../explorer/statement-source'
+import { isNumber } from '../../result/lines'
+import type { Table } from '../../result/table'
+import type { QueryModel } from '../model'
+import { specOf } from './edits'
+
+/** Home Assistant names a measurement after the unit of its sensors. */
+const UNIT =
+  /^(°[CF]?|%|[kM]?(W|Wh|VA)|m?[VA]|Hz|[hk]?Pa|m?bar|lx|pp[mb]|dBm?|[mck]m|m³|L|km\/h|m\/s|[µμ]g\/m³|[kMG]i?B)$/
+
+export function suggestedUnit(query: QueryModel | undefined): string | undefined {
+  const spec = query && specOf(query)
+  const measurement = spec && (activeSelection(spec) ?? statementSource(spec))?.measurement
+  return measurement && UNIT.test(measurement) ? measurement : undefined
+}
+
+/** Round limits that include zero and leave some room beyond all values. */
+export function suggestedLimits(tables: Table[]): { min: number; max: number } | undefined {
+  const values = tables
+    .flatMap((table) => [...table.series()])
+    .flatMap(({ rows }) => rows.flat().filter(isNumber).map(Number))
+    .filter(Number.isFinite)
+  const lowest = values.reduce((a, b) => Math.min(a, b), 0)
+  const highest = values.reduce((a, b) => Math.max(a, b), 0)
+  if (lowest === highest) return undefined
+
+  const step = 10 ** Math.floor(Math.log10(highest - lowest)) / 2
+  const beyond = (size: number): number => Number((Math.ceil((1.1 * size) / step) * step).toPrecision(3))
+  return { min: lowest < 0 ? -beyond(-lowest) : 0, max: beyond(highest) }
+}
