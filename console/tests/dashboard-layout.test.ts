@@ -1,7 +1,7 @@
 import { deepEqual, equal, ok } from 'node:assert/strict'
 import { test } from 'node:test'
 import type { DashboardCell } from '../src/dashboards/document'
-import { appended, COLUMNS, type Move, moved, placesOf } from '../src/dashboards/layout'
+import { appended, COLUMNS, dropped, type Move, moved, placesOf } from '../src/dashboards/layout'
 import { randomSource } from './random.mjs'
 
 const MOVES: Move[] = ['wider', 'narrower', 'taller', 'shorter', 'earlier', 'later', 'remove']
@@ -93,4 +93,24 @@ test('cells that somebody has arranged with gaps stay where they are when anothe
     deepEqual(placesOf(moved(cells, 3, move) ?? []).slice(0, 3), placesOf(cells).slice(0, 3), move)
   }
   deepEqual(placesOf(moved(cells, 0, 'later') ?? []).slice(2), placesOf(cells).slice(2))
+})
+
+test('cells that are dragged anywhere stay on the grid, keep the wanted size and never cover each other', () => {
+  const { below } = randomSource()
+  for (const rowDistance of [0, 5]) {
+    let cells = [0, 1, 2, 3, 4].reduce<DashboardCell[]>((all, name) => appended(all, { name }), [])
+    if (rowDistance) cells = cells.map((cell, index) => ({ ...cell, yPos: rowDistance * index }))
+
+    for (let turn = 0; turn < 200; turn++) {
+      const wanted = { index: below(5), x: below(16) - 2, y: below(12) - 2, width: 1 + below(12), height: 1 + below(4) }
+      cells = dropped(cells, wanted) ?? cells
+
+      assertNoSquareIsTakenTwice(cells)
+      deepEqual([cells[wanted.index]?.width, cells[wanted.index]?.height], [wanted.width, wanted.height])
+      deepEqual(
+        cells.map(({ name }) => name),
+        [0, 1, 2, 3, 4],
+      )
+    }
+  }
 })

@@ -5,13 +5,14 @@ import { rangeOf, rangeText } from '../influxql/range'
 import { useShared } from '../shared'
 import { zone } from '../time/zone'
 import { choose, chosenLabels, chosenRange, queryLink, useKeptGuesses, withOpening } from './address'
-import { Cell, requestsOf } from './cell'
+import { Cell, placeStyle, requestsOf } from './cell'
 import { type CellEdits, CellMenu } from './cell-menu'
 import { Controls, VariableNotices } from './controls'
 import { RenameDialog } from './dialogs'
 import type { Dashboard, DashboardCell } from './document'
 import { type CellModel, cellName, queriesOf, readCell } from './model'
-import { moved, placesOf } from './layout'
+import { useDragging } from './dragging'
+import { appended, COLUMNS, moved, placesOf } from './layout'
 import { QueryQueue, useAnswers } from './queries/queue'
 import { requestFor } from './queries/request'
 import { runQuery } from './queries/run'
@@ -59,6 +60,8 @@ export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: P
   const zoom = useZoom(parameters.range)
   const [menu, setMenu] = useState<{ index: number; opener: HTMLElement }>()
   const [renamedIndex, setRenamedIndex] = useState<number>()
+  const [enlargedIndex, setEnlargedIndex] = useState<number>()
+  const dragging = useDragging(cells, onEdit)
   const [removal, setRemoval] = useState<Removal>()
 
   const { variables, requests } = useAnswers(queue, true, (answerOf) => {
@@ -73,6 +76,10 @@ export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: P
     canMove: (move) => moved(cells, index, move) !== undefined,
     change: (options) => change(index, options),
     openEditor: () => onOpenEditor(index),
+    duplicate: () => {
+      setMenu(undefined)
+      onEdit?.(appended(cells, { ...cells[index], name: `${cellName(cell)} (copy)` }))
+    },
     rename: () => {
       setMenu(undefined)
       setRenamedIndex(index)
@@ -93,6 +100,13 @@ export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: P
       return queryLink('ready' in request ? request.ready : requestFor(query, range, []), range)
     })
 
+  const isEnlarged = enlargedIndex !== undefined
+  const shownPlaces = isEnlarged ? [{ index: enlargedIndex, x: 0, y: 0, width: COLUMNS, height: 1 }] : places
+  const enlarge = (index: number): void => {
+    setMenu(undefined)
+    setEnlargedIndex(index)
+  }
+
   const menuCell = menu && models[menu.index]
   return (
     <>
@@ -104,8 +118,15 @@ export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: P
       {cells.length === 0 && (
         <p class="empty">This dashboard has no cells.{onEdit && ' Click “New cell” to add one.'}</p>
       )}
-      <div class="cell-grid">
-        {places.map((place) => (
+      {isEnlarged && (
+        <p class="tools lead">
+          <button type="button" ref={focusOnce} onClick={() => setEnlargedIndex(undefined)}>
+            Show all cells
+          </button>
+        </p>
+      )}
+      <div class={isEnlarged ? 'cell-grid enlarged' : 'cell-grid'}>
+        {shownPlaces.map((place) => (
           // A removal gives the later cells other indexes, and no cell must show what another has loaded.
           <Cell
             key={`${place.index} of ${cells.length}`}
@@ -114,9 +135,11 @@ export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: P
             requests={requests[place.index] ?? []}
             queue={queue}
             onMenu={(opener) => setMenu({ index: place.index, opener })}
+            onGrab={onEdit && !isEnlarged ? (event, grip) => dragging.start(event, place, grip) : undefined}
             {...zoom}
           />
         ))}
+        {dragging.landing && <div class="landing" style={placeStyle(dragging.landing)} />}
       </div>
       {menu && menuCell && (
         <CellMenu
@@ -124,7 +147,8 @@ export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: P
           cell={menuCell}
           opener={menu.opener}
           queryLinks={queryLinksOf(menuCell)}
-          edits={onEdit && editsOf(menu.index, menuCell)}
+          edits={onEdit && !isEnlarged ? editsOf(menu.index, menuCell) : undefined}
+          onEnlarge={isEnlarged ? undefined : () => enlarge(menu.index)}
           onClose={() => setMenu((open) => (open === menu ? undefined : open))}
         />
       )}
@@ -161,5 +185,5 @@ function RemovalNotice({ name, onUndo, onDismiss }: { name: string; onUndo(): vo
   )
 }
 
-/** The menu that had the keyboard focus has gone with its cell. */
+/** The menu that had the keyboard focus has gone. */
 const focusOnce = (button: HTMLElement | null): void => button?.focus({ preventScroll: true })

@@ -23,6 +23,7 @@ export interface CellEdits {
   change(options: DashboardCell): void
   rename(): void
   openEditor(): void
+  duplicate(): void
 }
 
 interface Props {
@@ -33,6 +34,8 @@ interface Props {
   queryLinks: string[]
   /** Missing if the user may not change dashboards. */
   edits?: CellEdits
+  /** Missing if the cell is enlarged already. */
+  onEnlarge?(): void
   onClose(): void
 }
 
@@ -92,6 +95,9 @@ function EditButtons({ cell, edits }: { cell: CellModel; edits: CellEdits }): JS
           {label}
         </button>
       ))}
+      <button type="button" onClick={edits.duplicate}>
+        Duplicate
+      </button>
       <button type="button" class="bad" onClick={() => edits.move('remove')}>
         Remove
       </button>
@@ -99,7 +105,7 @@ function EditButtons({ cell, edits }: { cell: CellModel; edits: CellEdits }): JS
   )
 }
 
-export function CellMenu({ cell, opener, queryLinks, edits, onClose }: Props): JSX.Element {
+export function CellMenu({ cell, opener, queryLinks, edits, onEnlarge, onClose }: Props): JSX.Element {
   const element = useRef<HTMLDivElement>(null)
 
   useLayoutEffect(() => {
@@ -127,6 +133,11 @@ export function CellMenu({ cell, opener, queryLinks, edits, onClose }: Props): J
           {queryLinks.length > 1 ? `Open query ${index + 1} in Query` : 'Open in Query'}
         </a>
       ))}
+      {onEnlarge && (
+        <button type="button" onClick={onEnlarge}>
+          Enlarge
+        </button>
+      )}
       {edits && <EditButtons cell={cell} edits={edits} />}
       {note && <Note text={note} />}
     </div>

@@ -1,7 +1,8 @@
-import type { JSX } from 'preact'
+import type { CSSProperties, JSX } from 'preact'
 import { useEffect, useErrorBoundary, useId, useRef, useState } from 'preact/hooks'
 import type { TimeAxis } from '../chart/plot'
 import { moment } from '../format'
+import type { Grip } from './dragging'
 import type { Place } from './layout'
 import { type CellModel, cellName, queriesOf } from './model'
 import { type QueryQueue, useAnswers } from './queries/queue'
@@ -22,7 +23,16 @@ interface Props extends Omit<TimeAxis, 'span'> {
   queue: QueryQueue
   /** Missing in a preview. */
   onMenu?(button: HTMLElement): void
+  /** Missing if the cell cannot be moved. */
+  onGrab?(event: PointerEvent, grip: Grip): void
 }
+
+export const placeStyle = ({ x, y, width, height }: Place): CSSProperties => ({
+  '--x': x + 1,
+  '--y': y + 1,
+  '--width': width,
+  '--height': height,
+})
 
 export const requestsOf = (cell: CellModel, variables: Variables): Outcome<QueryRequest>[] =>
   queriesOf(cell).map((query) => variables.request({ ...query, reduction: reductionOf(cell) }))
@@ -81,22 +91,21 @@ function Body({ cell, requests, queue, isNear, onRange, onReset }: Props & { isN
 }
 
 export function Cell(props: Props): JSX.Element {
-  const { cell, place, onMenu } = props
+  const { cell, place, onMenu, onGrab } = props
   const element = useRef<HTMLElement>(null)
   const isNear = useIsNear(element)
   const titleId = useId()
 
   const name = cellName(cell)
-  const style = { '--x': place.x + 1, '--y': place.y + 1, '--width': place.width, '--height': place.height }
   return (
     <article
       ref={element}
       class={place.width === 1 ? 'cell narrowest' : 'cell'}
       data-kind={cell.kind}
-      style={style}
+      style={placeStyle(place)}
       aria-labelledby={titleId}
     >
-      <header>
+      <header class={onGrab && 'grip'} onPointerDown={(event) => onGrab?.(event, 'heading')}>
         <h2 id={titleId} title={name}>
           {name}
         </h2>
@@ -113,6 +122,7 @@ export function Cell(props: Props): JSX.Element {
         )}
       </header>
       <Body {...props} isNear={isNear} />
+      {onGrab && <span class="corner" title="Drag to resize" onPointerDown={(event) => onGrab(event, 'corner')} />}
     </article>
   )
 }

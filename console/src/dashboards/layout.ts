@@ -130,6 +130,25 @@ export function moved(cells: DashboardCell[], index: number, move: Move): Dashbo
   return withPlaces(cells, settled(newRank === rank ? places : withPairPlaced(places, pairRank, before[pairRank])))
 }
 
+/** The cells after one of them has been dragged to another place or size; `undefined` if it has the same as before. */
+export function dropped(cells: DashboardCell[], wanted: Place): DashboardCell[] | undefined {
+  const places = placesOf(cells)
+  const place = places.find(({ index }) => index === wanted.index)
+  if (!place) return undefined
+
+  const width = within(wanted.width, 1, COLUMNS)
+  const height = within(wanted.height, 1, HEIGHT_MAX)
+  const target = { ...place, x: within(wanted.x, 0, COLUMNS - place.width), y: Math.max(wanted.y, 0), width, height }
+  const direction = inReadingOrder(target, place)
+  if (direction === 0 && width === place.width && height === place.height) return undefined
+
+  // A cell that is dropped on another one passes it.
+  const isBefore = (other: Place): boolean => (inReadingOrder(other, target) || -direction) < 0
+  const others = places.filter((other) => other !== place)
+  const ordered = [...others.filter(isBefore), target, ...others.filter((other) => !isBefore(other))]
+  return withPlaces(cells, flows(places) ? packed(ordered) : pushedDown(ordered))
+}
+
 /** Adds a cell after the last one, in the same row if it fits there. No other cell moves. */
 export function appended(cells: DashboardCell[], cell: DashboardCell): DashboardCell[] {
   const places = placesOf(cells)

@@ -57,6 +57,35 @@ interface GridProps {
   label: string
   /** Draws a value in another way than as its plain text. */
   mark?(cell: Cell | undefined, text: string): JSX.Element
+  /** The order that the user has chosen. */
+  order?: Order
+  /** Makes the headings buttons. */
+  onSort?(order: Order): void
+}
+
+export interface Order {
+  /** The column's index, from 0. */
+  column: number
+  direction: 'ascending' | 'descending'
+}
+
+function SortButton({
+  name,
+  column,
+  order,
+  onSort,
+}: { name: string; column: number } & Pick<GridProps, 'order' | 'onSort'>): JSX.Element {
+  const direction = order?.column === column ? order.direction : undefined
+
+  return (
+    <button
+      type="button"
+      onClick={() => onSort?.({ column, direction: direction === 'ascending' ? 'descending' : 'ascending' })}
+    >
+      {name}
+      {direction && <span aria-hidden="true">{direction === 'ascending' ? '↑' : '↓'}</span>}
+    </button>
+  )
 }
 
 interface ValueProps extends Pick<GridProps, 'table' | 'mark'> {
@@ -84,7 +113,7 @@ function Value({ table, mark, row, placed, zone }: ValueProps) {
 }
 
 /** A table of any size, of which only the visible part is drawn. */
-export function Grid({ table, size, label, mark }: GridProps) {
+export function Grid({ table, size, label, mark, order, onSort }: GridProps) {
   const grid = useRef<HTMLDivElement>(null)
   const ruler = useRef<HTMLSpanElement>(null)
   const id = useId()
@@ -125,6 +154,8 @@ export function Grid({ table, size, label, mark }: GridProps) {
     else if (top > view.top + visible) grid.current!.scrollTop = top - visible
   }
   const press = (event: KeyboardEvent) => {
+    if (event.target !== event.currentTarget) return
+
     const page = Math.floor(view.height / ROW_PX) - 2
     const moves: { [key: string]: number } = {
       ArrowUp: current - 1,
@@ -170,8 +201,9 @@ export function Grid({ table, size, label, mark }: GridProps) {
                 class={`${column.kind} ${isNumber ? 'number' : ''}`}
                 style={{ left: px(left), width: px(width) }}
                 title={column.name}
+                aria-sort={order?.column === at - 1 ? order.direction : undefined}
               >
-                {column.name}
+                {onSort ? <SortButton name={column.name} column={at - 1} order={order} onSort={onSort} /> : column.name}
               </div>
             ))}
           </div>

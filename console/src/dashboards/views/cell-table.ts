@@ -1,4 +1,5 @@
 /** Puts the rows of all of a cell's series into one table, with the columns that the cell's options choose. */
+import type { Order } from '../../parts/grid'
 import { isNumber, isTime } from '../../result/lines'
 import { type Column, cellText, Table } from '../../result/table'
 import type { Cell } from '../../server/query'
@@ -42,9 +43,11 @@ function compare(a: Cell, b: Cell): number {
   return Number(first > second) - Number(first < second)
 }
 
-export function cellTable(tables: Table[], cell: CellModel): Table {
+/** The viewer's `order` replaces that of the cell's options. */
+export function cellTable(tables: Table[], cell: CellModel, order?: Order): Table {
   const shown = shownColumns(tables, cell)
-  const { sortBy } = cell
+  const sortBy = shown[order?.column ?? -1]?.name ?? cell.sortBy
+  const sign = order?.direction === 'descending' ? -1 : 1
 
   const rows = tables.flatMap((table) => {
     const columnNamed = (name: string): Column | undefined => table.columns.find((column) => column.name === name)
@@ -57,7 +60,7 @@ export function cellTable(tables: Table[], cell: CellModel): Table {
       values: columns.map((column) => read(row, column)),
     }))
   })
-  if (sortBy) rows.sort((a, b) => compare(a.sortKey, b.sortKey))
+  if (sortBy) rows.sort((a, b) => sign * compare(a.sortKey, b.sortKey))
 
   const joined = new CellTable(cell)
   joined.add({ columns: columnNames(shown.map(({ heading }) => heading)), values: rows.map(({ values }) => values) })

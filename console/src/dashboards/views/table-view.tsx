@@ -1,6 +1,6 @@
 import type { JSX } from 'preact'
-import { useMemo } from 'preact/hooks'
-import { Grid } from '../../parts/grid'
+import { useMemo, useState } from 'preact/hooks'
+import { Grid, type Order } from '../../parts/grid'
 import { isNumber } from '../../result/lines'
 import type { Table } from '../../result/table'
 import type { Cell } from '../../server/query'
@@ -10,7 +10,8 @@ import { reachedThreshold, thresholdsOf } from './numbers'
 import { coloured } from './single-value'
 
 export function TableView({ tables, cell }: { tables: Table[]; cell: CellModel }): JSX.Element {
-  const table = useMemo(() => cellTable(tables, cell), [tables, cell])
+  const [order, setOrder] = useState<Order>()
+  const table = useMemo(() => cellTable(tables, cell, order), [tables, cell, order])
   const thresholds = thresholdsOf(cell, 'text', 'background')
 
   // Every table has a base colour, usually white. It means something only beside other thresholds.
@@ -19,5 +20,14 @@ export function TableView({ tables, cell }: { tables: Table[]; cell: CellModel }
     return <span {...coloured(threshold)}>{text}</span>
   }
 
-  return <Grid table={table} size={table.size} label={`Rows of ${cellName(cell)}`} mark={mark} />
+  return (
+    <Grid
+      table={table}
+      size={table.size}
+      label={`Rows of ${cellName(cell)}`}
+      mark={mark}
+      order={order}
+      onSort={setOrder}
+    />
+  )
 }
