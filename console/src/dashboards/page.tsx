@@ -104,9 +104,14 @@ function OpenDashboard({ dashboard, editor, parameters }: OpenProps): JSX.Elemen
   if (!draft)
     return <Overview dashboard={dashboard} editor={editor} parameters={parameters} onOpenEditor={openEditor} />
 
+  const close = (): void => {
+    setDraft(undefined)
+    // The button that has the keyboard focus goes with the editor.
+    document.getElementById('main')?.focus()
+  }
   const save = (): void => {
     if (draft.index === undefined || hasChanges(draft)) editor.edit({ charts: withDraft(dashboard.charts, draft) })
-    setDraft(undefined)
+    close()
   }
   return (
     <CellEditor
@@ -115,7 +120,7 @@ function OpenDashboard({ dashboard, editor, parameters }: OpenProps): JSX.Elemen
       parameters={withOpening(parameters, dashboard)}
       onChange={setDraft}
       onSave={save}
-      onClose={() => setDraft(undefined)}
+      onClose={close}
     />
   )
 }

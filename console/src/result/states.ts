@@ -6,7 +6,7 @@ import type { SeriesRows, Table } from './table'
 /** More different values are messages or measurements, and colours could not tell them apart. */
 export const STATES_MAX = 30
 /** The columns that have the value if they exist. Home Assistant writes `state` beside many other texts. */
-const VALUE_COLUMNS = ['_value', 'state', 'value']
+const VALUE_COLUMNS = ['state', 'value']
 
 export interface StateRow {
   label: string
@@ -29,6 +29,9 @@ const isText = (cell: Cell | undefined): boolean => typeof cell === 'string' && 
 
 /** Without `GROUP BY`, tags are texts too. InfluxQL has them after the field, and SQL usually before it. */
 function valueColumns(series: SeriesRows, table: Table): [name: string, place: number][] {
+  const fluxPlace = series.places.get('_value')
+  if (fluxPlace !== undefined) return [['_value', fluxPlace]]
+
   const booleans = columnsOf(series, (cell) => typeof cell === 'boolean')
   if (booleans.length > 0) return booleans
 

@@ -109,9 +109,10 @@ export function withLimit(
   }
 
   const stored = gaugeLimit(model, limit)
-  if (value === undefined) return withoutEntry(cell, 'colors', stored?.index ?? -1)
+  // A limit is also a colour, which must not be lost while its field is empty.
+  if (stored) return withColour(cell, stored.index, { value: value ?? GAUGE_LIMITS[limit] })
 
-  return withColour(cell, stored?.index ?? -1, stored ? { value } : { type: limit, hex: COLOURS.Green, value })
+  return value === undefined ? cell : withColour(cell, -1, { type: limit, hex: COLOURS.Green, value })
 }
 
 /** The colours that begin at a value of the user's choice, in their stored order. */

@@ -82,10 +82,10 @@ export function QueryFields({ spec: stored, variables, onChange }: Props): JSX.E
             spec={spec}
             database={database}
             onChange={(q) => change({ ...spec, q }, false)}
-            onRun={() => change(spec)}
+            onRun={() => change(stored)}
           />
           <div class="tools">
-            <button type="button" title="Ctrl+Enter or ⌘+Enter" onClick={() => change(spec)}>
+            <button type="button" title="Ctrl+Enter or ⌘+Enter" onClick={() => change(stored)}>
               Run
             </button>
           </div>
