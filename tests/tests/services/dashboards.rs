@@ -128,6 +128,30 @@ fn save_that_is_repeated_after_a_lost_response_is_no_conflict() {
 }
 
 #[test]
+fn opening_range_survives_a_save_without_it_and_an_export() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
+    let opening = json!({"range": "this-month", "refresh": "60"});
+    let created = api.expect(
+        201,
+        "POST",
+        DASHBOARDS,
+        &json!({"name": "home", "opensWith": opening}),
+    );
+
+    let renaming = json!({"name": "house", "revision": created["revision"]});
+    api.expect(200, "PUT", &path(&created), &renaming);
+    let template = api.get(&format!("{}/template", path(&created)));
+    api.expect(204, "DELETE", &path(&created), &Value::Null);
+    let reply = api.send("POST", &format!("{DASHBOARDS}/import"), &template);
+    let report: Value = serde_json::from_slice(&reply.body).unwrap();
+
+    let imported = api.get(&path(&report["dashboards"][0]));
+    assert_eq!(imported["opensWith"], opening);
+}
+
+#[test]
 fn merge_of_a_backup_brings_a_deleted_dashboard_back_and_keeps_the_edits_of_others() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();

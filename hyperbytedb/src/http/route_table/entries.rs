@@ -307,7 +307,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         some, `sortBy` orders them by `ID`, `Name`, `CreatedAt` or `UpdatedAt`, and `limit` with `offset` or `after` \
         selects a page. A point that is no dashboard is listed with the \
         reason in `damaged`. `POST` creates a dashboard from `name`, `description`, `charts` and `variables`. The last \
-        two have the format of InfluxDB's templates.",
+        two have the format of InfluxDB's templates. `opensWith` may have the `range` and the `refresh` with which the \
+        console first shows it, as texts like those in the page's URL.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/dashboards""#,
         ..Route::management("/api/v2/dashboards", "GET, POST, OPTIONS")
     },
