@@ -1,5 +1,5 @@
 // Making a dashboard from nothing, and editing and arranging its cells.
-import { deepEqual, equal } from 'node:assert/strict'
+import { deepEqual, equal, match } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, field, submit } from '../admin.mjs'
 import { go } from '../browser.mjs'
@@ -126,7 +126,9 @@ export function dashboard_of_a_home_is_made_from_nothing_and_has_its_numbers_acr
     )
     await cellOf(page, 'Today').getByText('12.0 kWh').waitFor()
     await setting(page, 'room').selectOption('kitchen')
-    await cellOf(page, 'Temperature').locator('[aria-busy=false] canvas').waitFor()
+    await cellOf(page, 'Temperature').getByText('kitchen').waitFor()
+    for (const text of await readingsOf(page, 'Temperature')) match(text, /^2[1-3][.\d]* °C$/)
+    await page.mouse.move(0, 0)
     await cellOf(page, 'Door').getByRole('img', { name: '4 changes, and last off' }).waitFor()
     await cellOf(page, 'Note').getByText('Defrost in May.').waitFor()
     await cellOf(page, 'Daily use').getByText('still running').waitFor()
