@@ -1,5 +1,6 @@
 import { deepEqual, equal, match } from 'node:assert/strict'
 import { test } from 'node:test'
+import { unfinishedPoint } from '../src/chart/plot'
 import { suggestedGeometry } from '../src/chart/suggestion'
 import { runningSince, withRange } from '../src/influxql/range'
 import type { Language } from '../src/language'
@@ -75,4 +76,15 @@ test('totals are suggested as bars only by days or longer', () => {
     texts.map((text) => suggestedGeometry(text, 'influxql')),
     ['bar', 'step', 'line'],
   )
+})
+
+test('the running day is marked although empty days follow it, also if a day has the time of its end', () => {
+  const times = Float64Array.from(['03-30', '03-31', '04-01', '04-02'], (day) => Date.parse(`2026-${day}`))
+  const marked = (text: string, language: Language) =>
+    unfinishedPoint({
+      times,
+      runningSince: runningSince(text, { period: 'this-week', timeZone: 'UTC' }, language, NOW),
+    })
+
+  deepEqual([marked('GROUP BY time(1d)', 'influxql'), marked('aggregateWindow(every: 1d, fn: sum)', 'flux')], [1, 2])
 })

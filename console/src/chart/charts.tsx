@@ -5,7 +5,7 @@ import type { Lines } from '../result/lines'
 import { useShared } from '../shared'
 import { zone as chosenZone } from '../time/zone'
 import { groupByScale, isDrawable } from './layout'
-import { drawPlot, endsUnfinished, type PlotSettings, type TimeAxis, UNFINISHED_REMARK } from './plot'
+import { drawPlot, hasUnfinishedPoint, type PlotSettings, type TimeAxis, UNFINISHED_REMARK } from './plot'
 
 const HEIGHT_PX = { single: 320, stacked: 200, phone: 220 }
 
@@ -49,7 +49,7 @@ export function Charts({
       {groups.map((group) => (
         <Chart key={group[0]?.quantity} {...settings} lines={group} />
       ))}
-      {endsUnfinished(settings) && <p class="note">{UNFINISHED_REMARK}</p>}
+      {hasUnfinishedPoint(settings) && <p class="note">{UNFINISHED_REMARK}</p>}
       {isCut && (
         <p class="note">
           Only the first {counted(lines.length, 'line')} are drawn.{hasAllRows && ' The table has all rows.'}

@@ -152,15 +152,20 @@ function drawThreshold(plot: uPlot, threshold: number, isDark: boolean): void {
 
 export const UNFINISHED_REMARK = 'The shaded period is still running.'
 
-export const endsUnfinished = ({ times, runningSince }: Pick<PlotSettings, 'times' | 'runningSince'>): boolean =>
-  runningSince !== undefined && (times.at(-1) ?? Number.NEGATIVE_INFINITY) >= runningSince
+/** The index of the running period's point, or -1. A range such as This month may have empty periods after it. */
+export const unfinishedPoint = ({ times, runningSince }: Pick<PlotSettings, 'times' | 'runningSince'>): number =>
+  runningSince === undefined ? -1 : times.findIndex((time) => time >= runningSince)
 
-/** Shades the surroundings of the last point. */
-function drawUnfinished({ ctx: context, bbox, valToPos }: uPlot, { times, isDark }: PlotSettings): void {
-  const last = times.at(-1) ?? 0
-  const reach = (last - (times.at(-2) ?? last - DAY_MS)) / 2
-  const left = Math.max(valToPos(last - reach, 'x', true), bbox.left)
-  const right = Math.min(valToPos(last + reach, 'x', true), bbox.left + bbox.width)
+export const hasUnfinishedPoint = (chart: Pick<PlotSettings, 'times' | 'runningSince'>): boolean =>
+  unfinishedPoint(chart) >= 0
+
+/** Shades the surroundings of the running period's point. */
+function drawUnfinished({ ctx: context, bbox, valToPos }: uPlot, settings: PlotSettings): void {
+  const { times, isDark } = settings
+  const time = times[unfinishedPoint(settings)] ?? 0
+  const reach = (usualDistanceOf(times) ?? DAY_MS) / 2
+  const left = Math.max(valToPos(time - reach, 'x', true), bbox.left)
+  const right = Math.min(valToPos(time + reach, 'x', true), bbox.left + bbox.width)
 
   context.save()
   context.fillStyle = isDark ? 'rgb(255 255 255 / 0.16)' : 'rgb(120 120 120 / 0.2)'
@@ -236,7 +241,7 @@ export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
     hooks: {
       setSelect: [selectRange],
       setSeries: [recordHidden],
-      drawAxes: endsUnfinished(settings) ? [(plot): void => drawUnfinished(plot, settings)] : [],
+      drawAxes: hasUnfinishedPoint(settings) ? [(plot): void => drawUnfinished(plot, settings)] : [],
       draw: threshold === undefined ? [] : [(plot): void => drawThreshold(plot, threshold, isDark)],
     },
   }

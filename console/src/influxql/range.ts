@@ -132,7 +132,11 @@ export function runningSince(text: string, range: Range, language: Language, now
   if ((rangeBounds(range, now)?.to ?? now) < now) return undefined
 
   const divisions = divisionsOf(tokens(text, language), language, intervalOf(range))
-  return divisions.length > 0 ? Math.min(...divisions.map((division) => periodStart(now, division))) : undefined
+  if (divisions.length === 0) return undefined
+
+  // By default, Flux gives a window the time of its end, so the point at the very start belongs to the period before.
+  const isTimedByEnd = language === 'flux' && !/timeSrc\s*:\s*"_start"/.test(text)
+  return Math.min(...divisions.map((division) => periodStart(now, division))) + Number(isTimedByEnd)
 }
 
 /** The texts of the tokens, with the range in place of `$time` and `$interval`. */

@@ -3,7 +3,7 @@ import type { ComponentChildren, JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
 import { BarChart } from '../../chart/bar-chart'
 import { isDrawable } from '../../chart/layout'
-import { endsUnfinished, type TimeAxis, UNFINISHED_REMARK } from '../../chart/plot'
+import { hasUnfinishedPoint, type TimeAxis, UNFINISHED_REMARK } from '../../chart/plot'
 import { StateChart } from '../../chart/state-chart'
 import { count, counted } from '../../format'
 import { barsOf } from '../../result/bars'
@@ -163,7 +163,7 @@ function Chart(props: DataProps): JSX.Element {
       <Remark
         texts={[
           isCut && CUT_REMARK,
-          endsUnfinished({ times: drawable.times, runningSince }) && UNFINISHED_REMARK,
+          hasUnfinishedPoint({ times: drawable.times, runningSince }) && UNFINISHED_REMARK,
           isReduced && cell.isStacked && 'The stack has too many points, so it may lack short peaks.',
           found.isCut && `Only the first ${counted(found.lines.length, 'line')} are drawn.`,
           undrawnCount > 0 && `The chart omits ${counted(undrawnCount, 'line')} with values too large or too small.`,
