@@ -88,3 +88,39 @@ test('the running day is marked although empty days follow it, also if a day has
 
   deepEqual([marked('GROUP BY time(1d)', 'influxql'), marked('aggregateWindow(every: 1d, fn: sum)', 'flux')], [1, 2])
 })
+
+test('a total of days keeps its exact range, but days that are only converted are whole', (context) => {
+  context.mock.method(Date, 'now', () => NOW)
+  const daily = '(SELECT sum(v) AS x FROM m WHERE $time GROUP BY time(1d))'
+  const flux = 'range(start: v.timeRangeStart) |> '
+  const cases: [Language, string, boolean][] = [
+    ['influxql', `SELECT sum(x) FROM ${daily}`, false],
+    ['influxql', `SELECT (x * 2) FROM ${daily}`, true],
+    ['influxql', `SELECT max(x) FROM ${daily} GROUP BY time(1d)`, true],
+    ['sql', 'SELECT sum(v), max(toDate(time)) FROM m WHERE $time GROUP BY e', false],
+    ['sql', 'SELECT sum(x) FROM (SELECT sum(v) AS x FROM m WHERE $time GROUP BY toDate(time))', false],
+    ['flux', `${flux}aggregateWindow(every: 1d, fn: sum) |> sum()`, false],
+    ['flux', `${flux}aggregateWindow(every: 1d, fn: (tables=<-, column) => tables |> integral())`, true],
+    ['flux', `${flux}window(every: 1d) |> sum()`, true],
+  ]
+
+  for (const [language, text, isWhole] of cases) {
+    const midnight = language === 'flux' ? '2026-03-24T00:00' : String(Date.parse('2026-03-24'))
+    equal(withRange(text, { last: '7d' }, language).includes(midnight), isWhole, text)
+  }
+})
+
+test('a period of the calendar has the zone of the statement’s days, and can end now', (context) => {
+  context.mock.method(Date, 'now', () => NOW)
+  const daily = "$time GROUP BY time(1d) tz('Europe/Berlin')"
+  const [yesterday, today] = ['2026-03-29T22:00Z', '2026-03-30T22:00Z'].map(Date.parse)
+
+  match(
+    withRange(daily, { period: 'yesterday', timeZone: 'UTC', endsNow: true }),
+    new RegExp(`^time >= ${yesterday}ms AND time < ${today}ms`),
+  )
+  match(
+    withRange(daily, { period: 'today', timeZone: 'UTC', endsNow: true }),
+    new RegExp(`^time >= ${today}ms AND time <= now`),
+  )
+})

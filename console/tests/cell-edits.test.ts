@@ -2,6 +2,7 @@ import { deepEqual, equal } from 'node:assert/strict'
 import { test } from 'node:test'
 import { withDraft } from '../src/dashboards/cell-editor/draft'
 import {
+  lookOf,
   specOf,
   unitOf,
   withColour,
@@ -46,4 +47,12 @@ test('a draft replaces its cell wherever that has moved, and never a cell that s
 
   deepEqual(namesAfter('other', 'old'), ['other', 'mine'])
   deepEqual(namesAfter('theirs'), ['theirs', 'mine'])
+})
+
+test('a ranking is a kind of its own, to which a cell can return', () => {
+  const bars = withLook({ kind: 'Xy', ranking: true }, 'Bars')
+  deepEqual(
+    [bars, withLook(bars, 'Ranking')].map((cell) => lookOf(readCell(cell))),
+    ['Bars', 'Ranking'],
+  )
 })

@@ -150,3 +150,16 @@ test('the queue runs four queries at once, none that is far away, and cancels th
   void queue.refresh()
   equal(await started(), 'abcdea')
 })
+
+test('a variable in quotes is refused with advice, but another text with a dollar is not', () => {
+  const variables = new Variables(
+    [{ name: 'room', type: 'constant', values: ['hall'] }],
+    new Map(),
+    { last: '1h' },
+    () => undefined,
+  )
+  const outcomeOf = (query: string) => JSON.stringify(variables.request({ query, language: 'influxql' }))
+
+  match(outcomeOf("a = '$room'"), /Write \$room without quotes/)
+  match(outcomeOf("a = $room AND b = '$usd'"), /ready/)
+})

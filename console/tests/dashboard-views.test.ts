@@ -6,7 +6,7 @@ import { queriesOf, readCell } from '../src/dashboards/model'
 import { axisOptions, legendText, tickLabels } from '../src/dashboards/views/axis'
 import { cellLines, lineOptionsOf } from '../src/dashboards/views/cell-lines'
 import { cellTable } from '../src/dashboards/views/cell-table'
-import { newestValue } from '../src/dashboards/views/newest-value'
+import { newestSeriesRemark, newestValue } from '../src/dashboards/views/newest-value'
 import { reachedThreshold, thresholdsOf, valueText } from '../src/dashboards/views/numbers'
 import { readingsAt } from '../src/dashboards/views/readings'
 import type { Result } from '../src/result/run'
@@ -243,4 +243,15 @@ test('the only line of an InfluxQL cell is named by its tags, or else by its col
   }
 
   deepEqual([labelFor({}), labelFor({ room: 'kitchen' })], ['inside', 'kitchen'])
+})
+
+test('a single value names its series if there are several', () => {
+  const meter = (entity_id: string, second: number) => ({
+    tags: { domain: 'sensor', entity_id },
+    columns: ['_time', '_value'],
+    values: [[at(second), 1]],
+  })
+
+  equal(newestSeriesRemark([tableOf(meter('house', 1))]), false)
+  equal(newestSeriesRemark([tableOf(meter('house', 1), meter('dryer', 2))]), 'dryer, one of 2 series')
 })

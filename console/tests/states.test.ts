@@ -1,6 +1,6 @@
 import { deepEqual, equal } from 'node:assert/strict'
 import { test } from 'node:test'
-import { type StateRow, statesOf } from '../src/result/states'
+import { evidentStates, type StateRow, statesOf } from '../src/result/states'
 import { Table } from '../src/result/table'
 import { randomSource } from './random.mjs'
 
@@ -21,4 +21,17 @@ test('the states of interleaved series in descending order give each point its v
     const changes: StateRow['changes'] = states?.rows.find(({ label }) => label === door)?.changes ?? []
     equal(changes.filter((change) => change.time <= time).at(-1)?.value, value)
   }
+})
+
+test('a tag is no state, neither after a number nor among the sorted columns of a wildcard', () => {
+  const tableOf = (columns: string[], ...rows: (string | number)[][]) => {
+    const table = new Table('influxql')
+    const values = rows.map((row, second) => [new Date(1000 * second).toISOString(), ...row])
+    table.add({ name: 'm', columns: ['time', ...columns], values })
+    return [table]
+  }
+
+  deepEqual(statesOf(tableOf(['running', 'room'], [0, 'cellar'], [1, 'cellar']))?.values, ['0', '1'])
+  equal(evidentStates(tableOf(['host', 'status'], ['pi', 'up'], ['pi', 'down'])), undefined)
+  deepEqual(evidentStates(tableOf(['status', 'host'], ['up', 'pi'], ['down', 'pi']))?.values, ['down', 'up'])
 })

@@ -11,7 +11,7 @@ export function usualDistanceOf(times: Float64Array): number | undefined {
 }
 
 /** uPlot's own bars all fit the shortest distance between points, which is often that of the last, unfinished window. */
-export function barPaths(times: Float64Array): uPlot.Series.PathBuilder {
+export function barPaths(times: Float64Array, isStacked: boolean): uPlot.Series.PathBuilder {
   const usualDistance = usualDistanceOf(times) ?? Number.MAX_SAFE_INTEGER
 
   return (plot, line) => {
@@ -19,10 +19,17 @@ export function barPaths(times: Float64Array): uPlot.Series.PathBuilder {
     const y = (value: number): number => plot.valToPos(value, 'y', true)
     const width = Math.min(Math.max(BAR_SHARE * (x(usualDistance) - x(0)), 1), MAX_WIDTH_PX * devicePixelRatio)
 
+    // Bars that cover each other would look stacked. Only bars have no stroke.
+    const neighbours = plot.series.filter((series, index) =>
+      isStacked ? index === line : index > 0 && series.show && series.width === 0,
+    )
+    const share = width / neighbours.length
+    const offset = share * neighbours.findIndex((series) => series === plot.series[line]) - width / 2
+
     const fill = new Path2D()
     for (const [point, time] of times.entries()) {
       const value = plot.data[line]?.[point]
-      if (typeof value === 'number') fill.rect(x(time) - width / 2, y(0), width, y(value) - y(0))
+      if (typeof value === 'number') fill.rect(x(time) + offset, y(0), Math.max(share, 1), y(value) - y(0))
     }
     return { fill }
   }

@@ -97,7 +97,13 @@ function lineSeries(
   }
   // Bars of two axes would cover each other.
   if (hasBars && !isOnRightAxis) {
-    return { ...common, paths: barPaths(times), width: 0, fill: colour(isStacked ? 1 : 0.7), points: { show: false } }
+    return {
+      ...common,
+      paths: barPaths(times, isStacked === true),
+      width: 0,
+      fill: colour(isStacked ? 1 : 0.7),
+      points: { show: false },
+    }
   }
 
   return {

@@ -12,6 +12,7 @@ import { rangeBounds, rangeText, runningSince, usesVariable } from '../influxql/
 import { languageOf } from '../language'
 import { Results } from '../parts/results'
 import type { Progress } from '../result/run'
+import { hasLimit } from '../result/states'
 import { link } from '../route'
 import { useAccess } from '../server/access'
 import { hasStatus } from '../server/request'
@@ -40,7 +41,9 @@ function timeAxis({ spec, range, startedAt }: Execution, session: QuerySession):
   if (!uses('$time')) return {}
   return {
     span: uses('$interval') ? rangeBounds(range, startedAt) : undefined,
-    knownUntil: Math.min(rangeBounds(range, startedAt)?.to ?? startedAt, startedAt),
+    knownUntil: hasLimit(spec.q ?? '')
+      ? undefined
+      : Math.min(rangeBounds(range, startedAt)?.to ?? startedAt, startedAt),
     runningSince: runningSince(spec.q ?? '', range, languageOf(spec), startedAt),
     onRange: (from, to): void => void session.zoomIn(rangeText({ from, to })),
     onReset: (): void => void session.zoomOut(),

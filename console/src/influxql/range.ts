@@ -6,7 +6,14 @@ import { zone, zoneName } from '../time/zone'
 import { type Token, tokens } from './tokens'
 
 /** The times that `$time` stands for: a duration until now, a period of the calendar, or two times in milliseconds since 1970. */
-export type Range = PlainRange | { period: Period; timeZone: string }
+export type Range = PlainRange | CalendarRange
+
+interface CalendarRange {
+  period: Period
+  timeZone: string
+  /** Whether to leave out the part that lies in the future. */
+  endsNow?: boolean
+}
 
 type PlainRange = { last: string } | { from: number; to: number }
 
@@ -84,7 +91,8 @@ function fluxValuesOf(script: string, range: PlainRange, start: number | undefin
   const bounds = rangeBounds(range, now)
   return {
     'v.timeRangeStart': time(Math.floor(start ?? bounds?.from ?? -TIME_LIMIT_MS)),
-    'v.timeRangeStop': bounds && 'last' in range ? 'now()' : time(Math.ceil(bounds?.to ?? TIME_LIMIT_MS)),
+    'v.timeRangeStop':
+      start !== undefined || (bounds && 'last' in range) ? 'now()' : time(Math.ceil(bounds?.to ?? TIME_LIMIT_MS)),
     'v.windowPeriod': durationText(windowPeriodMs(script, bounds ?? ALL_TIMES, now)),
   }
 }
@@ -118,6 +126,20 @@ function statementTokens(text: string, language: Language): Token[][] {
   return found
 }
 
+/** The start of a period of the calendar that is read only until now. */
+export function startUntilNow(range: Range, now: number): number | undefined {
+  const bounds = 'period' in range && range.endsNow ? rangeBounds(range, now) : undefined
+  return bounds && bounds.to > now ? bounds.from : undefined
+}
+
+/** A period of the calendar follows the zone of a statement's days, which it would otherwise cut. */
+function inZoneOf(statement: Token[], range: Range, language: Language): Range {
+  if (!('period' in range)) return range
+
+  const [division] = divisionsOf(statement, language, intervalOf(range))
+  return division ? { ...range, timeZone: division.timeZone } : range
+}
+
 /** Where a range until now must begin so that the statement's first day, week or month is whole, if it has those. */
 function wholeStart(statement: Token[], range: Range, language: Language, now: number): number | undefined {
   const from = 'last' in range ? rangeBounds(range, now)?.from : undefined
@@ -143,15 +165,16 @@ export function runningSince(text: string, range: Range, language: Language, now
 export function tokensWithRange(text: string, range: Range, language: Language = 'influxql'): string[] {
   const now = Date.now()
   const interval = intervalOf(range)
-  const times = plain(range, now)
-  const valuesFrom = (start: number | undefined): Record<string, string> => {
+  const valuesFrom = (times: PlainRange, start: number | undefined): Record<string, string> => {
     if (language === 'flux') return fluxValuesOf(text, times, start)
     if (language === 'sql') return { $time: sqlConditionOf(times, start), $interval: sqlInterval(interval) }
     return { $time: conditionOf(times, start), $interval: interval }
   }
 
   return statementTokens(text, language).flatMap((statement) => {
-    const values = valuesFrom(wholeStart(statement, range, language, now))
+    const ownRange = inZoneOf(statement, range, language)
+    const start = startUntilNow(ownRange, now) ?? wholeStart(statement, range, language, now)
+    const values = valuesFrom(plain(ownRange, now), start)
     return statement.map(
       (token) =>
         (token.kind === 'variable' && (values[token.text] ?? values[VARIABLES.get(token.text) ?? ''])) || token.text,

@@ -41,7 +41,16 @@ function valueColumns(series: SeriesRows, table: Table): [name: string, place: n
   if (named.length > 0) return named.slice(0, 1)
   if (texts.length === 0) return all
 
-  return table.language === 'influxql' ? texts.slice(0, 1) : texts.slice(-1)
+  return table.language === 'influxql' ? all.sort(([, a], [, b]) => a - b).slice(0, 1) : texts.slice(-1)
+}
+
+/** InfluxQL's `*` sorts fields and tags by name, so nothing tells which of several texts is the value. */
+function hasUnknownValue(series: SeriesRows, table: Table): boolean {
+  const texts = columnsOf(series, isText).map(([name]) => name)
+  const [column = ''] = valueColumns(series, table)[0] ?? []
+  const isGuessed = table.language === 'influxql' && texts.includes(column) && !VALUE_COLUMNS.includes(column)
+
+  return isGuessed && texts.length > 1 && texts.join() === [...texts].sort().join()
 }
 
 /** The points of a series, with the parts of their row's name. */
@@ -98,9 +107,12 @@ export function statesOf(tables: Table[]): States | undefined {
 
 /** The states of a result that is better drawn than only listed: it has no numbers, and few values over some time. */
 export function evidentStates(tables: Table[]): States | undefined {
-  const hasNumbers = tables.some((table) =>
-    [...table.series()].some((series) => columnsOf(series, isNumber).length > 0),
+  const isDoubtful = tables.some((table) =>
+    [...table.series()].some((series) => columnsOf(series, isNumber).length > 0 || hasUnknownValue(series, table)),
   )
-  const states = hasNumbers ? undefined : statesOf(tables)
+  const states = isDoubtful ? undefined : statesOf(tables)
   return states && states.from < states.to && states.values.length <= STATES_MAX ? states : undefined
 }
+
+/** The last state of a query with a limit may have ended in a row that was left out. */
+export const hasLimit = (query: string): boolean => /\blimit\b/i.test(query)

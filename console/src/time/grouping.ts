@@ -12,11 +12,15 @@ interface Call {
   name: string
   /** The tokens of each argument. */
   parts: Token[][]
-  /** The keyword of the last clause that has begun before it. */
+  /** The keyword of the last clause that has begun before it, outside all brackets. */
   clause: string
+  /** Whether it stands in another call, or in a subquery. */
+  isNested: boolean
 }
 
 const CLAUSES = ['SELECT', 'FROM', 'WHERE', 'GROUP', 'HAVING', 'ORDER']
+/** The functions of Flux that make one row of many. */
+const FLUX_AGGREGATES = 'count histogram integral max mean median min quantile reduce spread stddev sum'.split(' ')
 
 const days = (count: number, offsetMs = 0): Step => ({ length: { ms: count * DAY_MS }, offsetMs })
 const months = (count: number): Step => ({ length: { months: count }, offsetMs: 0 })
@@ -46,9 +50,11 @@ function callsIn(all: Token[]): Call[] {
   let clause = ''
 
   for (const [index, token] of all.entries()) {
-    if (token.kind === 'keyword' && CLAUSES.includes(token.text.toUpperCase())) clause = token.text.toUpperCase()
+    const isNested = open.length > 0
+    if (!isNested && token.kind === 'keyword' && CLAUSES.includes(token.text.toUpperCase()))
+      clause = token.text.toUpperCase()
 
-    if (token.text === '(') open.push({ name: all[index - 1]?.text.toLowerCase() ?? '', parts: [[]], clause })
+    if (token.text === '(') open.push({ name: all[index - 1]?.text.toLowerCase() ?? '', parts: [[]], clause, isNested })
     else if (token.text === ')') calls.push(...open.splice(-1))
     else if (token.text === ',') open.at(-1)?.parts.push([])
     else open.at(-1)?.parts.at(-1)?.push(token)
@@ -72,8 +78,10 @@ function durationStep(length: string, offset: string): Step | undefined {
 function influxqlDivisions(calls: Call[], interval: string): (Division | undefined)[] {
   const timeZone = textOf(calls.filter(({ name }) => name === 'tz').at(-1)?.parts[0]) || 'UTC'
 
+  const hasOuterFunction = calls.some(({ name, clause }) => clause === 'SELECT' && /^(?!select$)\w+$/.test(name))
+
   return calls
-    .filter(({ name }) => name === 'time')
+    .filter(({ name, isNested }) => name === 'time' && !(isNested && hasOuterFunction))
     .map(({ parts: [length, offset] }) => {
       const step = durationStep(length?.[0]?.kind === 'variable' ? interval : textOf(length), textOf(offset))
       return step && { ...step, timeZone }
@@ -85,6 +93,11 @@ function fluxDivisions(calls: Call[]): (Division | undefined)[] {
     textOf(call?.parts.find(([first]) => first?.text === name)?.slice(2))
   const location = calls.find(({ name }) => name === 'location')
   const timeZone = argument(location, 'name') || 'UTC'
+
+  // Unlike `aggregateWindow`, `window` needs an aggregate after it.
+  const outer = calls.filter(({ isNested }) => !isNested)
+  const aggregateCount = outer.filter(({ name }) => FLUX_AGGREGATES.includes(name)).length
+  if (aggregateCount > outer.filter(({ name }) => name === 'window').length) return []
 
   return calls
     .filter(({ name }) => name === 'aggregatewindow' || name === 'window')
@@ -107,7 +120,7 @@ function sqlStep({ name, parts: [first, second] }: Call, interval: string): Step
 
 function sqlDivisions(calls: Call[], interval: string): (Division | undefined)[] {
   return calls
-    .filter(({ clause }) => clause === 'SELECT' || clause === 'GROUP')
+    .filter(({ clause, isNested }) => !isNested && (clause === 'SELECT' || clause === 'GROUP'))
     .filter(({ parts }) => parts.some((part) => /^(\w+\.)?time$/.test(textOf(part))))
     .map((call) => {
       const step = sqlStep(call, interval)
@@ -116,7 +129,10 @@ function sqlDivisions(calls: Call[], interval: string): (Division | undefined)[]
     })
 }
 
-/** The divisions of one statement that are a day or longer. `interval` is what `$interval` stands for. */
+/**
+ * The divisions of a day or longer that give a statement's rows. Those which it aggregates further do not count, because a
+ * total over the range must not begin earlier. `interval` is what `$interval` stands for.
+ */
 export function divisionsOf(statement: Token[], language: Language, interval: string): Division[] {
   const all = statement.filter(isSignificant)
   const calls = callsIn(all)

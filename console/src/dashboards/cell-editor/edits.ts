@@ -29,6 +29,7 @@ export const LOOKS = {
   Bars: chart('bar'),
   'Stacked lines': chart('line', 'stacked'),
   'Stacked bars': chart('bar', 'stacked'),
+  Ranking: { kind: 'Xy', ranking: true },
   States: { kind: 'Mosaic' },
   'Single value': { kind: 'Single_Stat' },
   'Single value and chart': { kind: 'Single_Stat_Plus_Line' },
@@ -40,8 +41,9 @@ export const LOOKS = {
 export type Look = keyof typeof LOOKS
 
 /** `undefined` for a kind that is not drawn. */
-export function lookOf({ kind, geometry, isStacked }: CellModel): Look | undefined {
+export function lookOf({ kind, geometry, isStacked, isRanking }: CellModel): Look | undefined {
   if (kind !== 'Xy') return (Object.keys(LOOKS) as Look[]).find((look) => LOOKS[look].kind === kind)
+  if (isRanking) return 'Ranking'
   if (isStacked) return geometry === 'bar' ? 'Stacked bars' : 'Stacked lines'
 
   return ({ line: 'Lines', step: 'Steps', bar: 'Bars' } as const)[geometry]
@@ -80,7 +82,7 @@ export function withUnit(cell: DashboardCell, axis: ValueAxis, unit: string): Da
 /** The unit follows the cell into a kind that stores it elsewhere. */
 export function withLook(cell: DashboardCell, look: Look): DashboardCell {
   const unit = unitOf(readCell(cell), 'y')
-  const changed = { ...cell, ...LOOKS[look], ranking: undefined }
+  const changed = { ...cell, ranking: undefined, ...LOOKS[look] }
   return unit && unit !== unitOf(readCell(changed), 'y') ? withUnit(changed, 'y', unit) : changed
 }
 

@@ -1,6 +1,6 @@
 /** Builds `option v = {…}` as a syntax tree, so that no variable's value is ever part of a script's text. */
 import { windowPeriodMs } from '../../flux/window-period'
-import { ALL_TIMES, type Range, rangeBounds, secondsOf } from '../../influxql/range'
+import { ALL_TIMES, type Range, rangeBounds, secondsOf, startUntilNow } from '../../influxql/range'
 
 type Node = Record<string, unknown>
 
@@ -13,13 +13,12 @@ const duration = (magnitude: number, unit: string): Node => ({ type: 'DurationLi
 function rangeMembers(script: string, range: Range, now: number): [string, Node][] {
   const bounds = rangeBounds(range, now) ?? ALL_TIMES
   const seconds = 'last' in range ? secondsOf(range) : undefined
-  const [start, stop] =
+  const start =
     seconds === undefined
-      ? [time(bounds.from), time(bounds.to)]
-      : [
-          { type: 'UnaryExpression', operator: '-', argument: duration(seconds, 's') },
-          { type: 'CallExpression', callee: identifier('now'), arguments: [] },
-        ]
+      ? time(bounds.from)
+      : { type: 'UnaryExpression', operator: '-', argument: duration(seconds, 's') }
+  const endsNow = seconds !== undefined || startUntilNow(range, now) !== undefined
+  const stop = endsNow ? { type: 'CallExpression', callee: identifier('now'), arguments: [] } : time(bounds.to)
 
   return [
     ['timeRangeStart', start],

@@ -21,6 +21,10 @@ export const namesInPatterns = (statement: string, language?: Language): string[
     .filter(({ kind }) => kind === 'regex')
     .flatMap(({ text }) => [...text.matchAll(/(?<!\\)\$\{?(\w+)/g)].map(([, name = '']) => name))
 
+/** The names in strings such as `'$room'`, where Grafana would insert a value too. */
+export const quotedNames = (statement: string, language?: Language): string[] =>
+  tokens(statement, language).flatMap(({ text }) => /^'\$(\w+)'$/.exec(text)?.[1] ?? [])
+
 function replaced(statement: string, language: Language | undefined, by: (name: string) => string | undefined): string {
   return tokens(statement, language)
     .map((token) => (isParameter(token) && by(token.text.slice(1))) || token.text)

@@ -14,6 +14,9 @@ const ANY_RANGE: Range = { last: '1h' }
 
 async function effectiveRange(request: QueryRequest, signal: AbortSignal): Promise<Range> {
   const { query, range = ANY_RANGE, values } = request
+  // The newest row would otherwise be that of an empty time bucket in the future.
+  if ('period' in range) return { ...range, endsNow: request.reduction?.showsNewest }
+
   const isAllTime = 'last' in range && range.last === 'all'
 
   return isAllTime && isFlux(request) ? allTimeRange(withLiterals(query, new Map(values)), signal) : range

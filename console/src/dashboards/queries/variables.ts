@@ -2,7 +2,7 @@
 import type { Range } from '../../influxql/range'
 import { cellText } from '../../result/table'
 import { asList, asRecord, asText, isFlux, type Variable } from '../document'
-import { namesInPatterns, parameterNames } from './parameters'
+import { namesInPatterns, parameterNames, quotedNames } from './parameters'
 import type { AnswerOf } from './queue'
 import { hasParameterV, referencesIn } from './references'
 import { type Answer, type QueryRequest, type ReducedQuery, requestFor } from './request'
@@ -102,6 +102,10 @@ export class Variables {
         failure: `A regular expression cannot contain a variable. Write = $${misplaced} instead of =~ /^$${misplaced}$/.`,
       }
     }
+
+    const inQuotes = isFlux(query) ? [] : quotedNames(query.query, query.language)
+    const quoted = inQuotes.find((name) => this.definitionOf(name))
+    if (quoted) return { failure: `A string cannot contain a variable. Write $${quoted} without quotes.` }
 
     const names = [...new Set(this.namesIn(query))]
     const outcomes = names.map((name) => ({ name, outcome: this.choices(name) }))

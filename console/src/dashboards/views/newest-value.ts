@@ -66,3 +66,14 @@ export function findNewest(tables: Table[]): Found | undefined {
 }
 
 export const newestValue = (tables: Table[]): Cell | undefined => findNewest(tables)?.value
+
+/** Names the series whose value is shown, if there are several. */
+export function newestSeriesRemark(tables: Table[]): string | false {
+  const all = tables.flatMap((table) => [...table.series()])
+  const row = all.length > 1 ? findNewest(tables)?.row : undefined
+  const shown = row && all.find(({ rows }) => rows.includes(row))
+  if (!shown) return false
+
+  const distinctive = Object.entries(shown.tags).filter(([key, value]) => all.some(({ tags }) => tags[key] !== value))
+  return `${distinctive.map(([, value]) => value).join(', ') || shown.measurement}, one of ${all.length} series`
+}

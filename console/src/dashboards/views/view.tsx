@@ -9,14 +9,14 @@ import { count, counted } from '../../format'
 import { barsOf } from '../../result/bars'
 import { isNumber } from '../../result/lines'
 import { type Result, ROWS_MAX } from '../../result/run'
-import { STATES_MAX, statesOf } from '../../result/states'
+import { hasLimit, STATES_MAX, statesOf } from '../../result/states'
 import type { Table } from '../../result/table'
 import { activeQueries, type CellModel, isChart, isFromQueryPage, isSingleValue } from '../model'
 import type { Answer } from '../queries/request'
 import { CellChart } from './cell-chart'
 import { cellLines, hasNumericX, lineOptionsOf } from './cell-lines'
 import { Gauge } from './gauge'
-import { newestValue } from './newest-value'
+import { newestSeriesRemark, newestValue } from './newest-value'
 import { Note } from './note'
 import { SingleValue } from './single-value'
 import { TableView } from './table-view'
@@ -94,10 +94,24 @@ function Value(props: DataProps): JSX.Element {
   return isNumber(value) ? <Gauge value={value} cell={cell} /> : <Undrawn {...props} reason="A gauge needs a number." />
 }
 
+/** The builder groups by tags, so its value may be that of any sensor. A template shows only what InfluxDB shows. */
+function NamedValue(props: DataProps): JSX.Element {
+  const { cell, tables } = props
+  const remark = useMemo(() => newestSeriesRemark(tables), [tables])
+
+  return (
+    <>
+      <Value {...props} />
+      <Remark texts={[isFromQueryPage(cell) && remark]} />
+    </>
+  )
+}
+
 function States(props: DataProps): JSX.Element {
   const { cell, answers, tables, isCut } = props
   const states = useMemo(() => statesOf(tables), [tables])
   const { span, receivedAt = 0 } = answers.find((answer) => answer.span) ?? {}
+  const hasAllRows = !isCut && !cell.queries.some(({ source }) => hasLimit(source.query))
 
   if (!states) {
     const hasValues = newestValue(tables) !== undefined
@@ -115,7 +129,7 @@ function States(props: DataProps): JSX.Element {
         <StateChart
           states={states}
           span={span}
-          knownUntil={span && !isCut ? Math.min(span.to, receivedAt) : undefined}
+          knownUntil={span && hasAllRows ? Math.min(span.to, receivedAt) : undefined}
         />
       </div>
       <Remark texts={[isCut && CUT_REMARK]} />
@@ -190,7 +204,7 @@ export function View(props: ViewProps): JSX.Element {
   if (tables.every(({ size }) => size === 0)) return <Empty cell={cell} />
   if (isChart(cell)) return <Chart {...data} />
   if (cell.kind === 'Mosaic') return <States {...data} />
-  if (isSingleValue(cell)) return <Value {...data} />
+  if (isSingleValue(cell)) return <NamedValue {...data} />
   if (cell.kind === 'Table') return <Rows {...data} />
   return <Undrawn {...data} reason={`Cells of the kind “${cell.storedKind}” are not drawn.`} />
 }
