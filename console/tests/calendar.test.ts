@@ -49,6 +49,8 @@ test('a range until now begins with the first whole period of its statement', (c
       '2026-03-22T15:00Z',
     ],
     ['sql', "SELECT date_trunc('month', time) WHERE $time GROUP BY 1", '2026-03-01T00:00Z'],
+    ['sql', 'SELECT toStartOfInterval(time, INTERVAL 24 hour) WHERE $time GROUP BY 1', '2026-03-24T00:00Z'],
+    ['flux', `option location = timezone.fixed(offset: 8h)\n${flux}`, '2026-02-28T16:00Z'],
     ['flux', `option location = timezone.location(name: "Europe/Berlin")\n${flux}`, '2026-02-28T23:00Z'],
   ]
 

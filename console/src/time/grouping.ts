@@ -88,11 +88,16 @@ function influxqlDivisions(calls: Call[], interval: string): (Division | undefin
     })
 }
 
+/** The names of these zones have the opposite sign. An offset that is no whole number of hours gives an unknown zone. */
+const fixedZone = (offset: string): string =>
+  `Etc/GMT${offset.startsWith('-') ? '+' : '-'}${offset.replace(/^-|h$/g, '')}`
+
 function fluxDivisions(calls: Call[]): (Division | undefined)[] {
   const argument = (call: Call | undefined, name: string): string =>
     textOf(call?.parts.find(([first]) => first?.text === name)?.slice(2))
   const location = calls.find(({ name }) => name === 'location')
-  const timeZone = argument(location, 'name') || 'UTC'
+  const fixed = calls.find(({ name }) => name === 'fixed')
+  const timeZone = fixed ? fixedZone(argument(fixed, 'offset')) : argument(location, 'name') || 'UTC'
 
   // Unlike `aggregateWindow`, `window` needs an aggregate after it.
   const outer = calls.filter(({ isNested }) => !isNested)
@@ -115,7 +120,7 @@ function sqlStep({ name, parts: [first, second] }: Call, interval: string): Step
   if (second?.[0]?.kind === 'variable') return durationStep(interval, '')
 
   const [, count, unit = ''] = /^interval([1-9]\d{0,2}) ?([a-z]+?)s?$/.exec(textOf(second).toLowerCase()) ?? []
-  return SQL_UNITS.get(unit)?.(Number(count))
+  return unit === 'hour' ? durationStep(`${count}h`, '') : SQL_UNITS.get(unit)?.(Number(count))
 }
 
 function sqlDivisions(calls: Call[], interval: string): (Division | undefined)[] {
