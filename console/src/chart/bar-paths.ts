@@ -20,11 +20,11 @@ export function barPaths(times: Float64Array, isStacked: boolean): uPlot.Series.
     const width = Math.min(Math.max(BAR_SHARE * (x(usualDistance) - x(0)), 1), MAX_WIDTH_PX * devicePixelRatio)
 
     // Bars that cover each other would look stacked. Only bars have no stroke.
-    const neighbours = plot.series.filter((series, index) =>
-      isStacked ? index === line : index > 0 && series.show && series.width === 0,
-    )
+    const neighbours = [...plot.series.entries()]
+      .filter(([index, { show, width }]) => (isStacked ? index === line : index > 0 && show && width === 0))
+      .map(([index]) => index)
     const share = width / neighbours.length
-    const offset = share * neighbours.findIndex((series) => series === plot.series[line]) - width / 2
+    const offset = share * neighbours.indexOf(line) - width / 2
 
     const fill = new Path2D()
     for (const [point, time] of times.entries()) {
