@@ -4,7 +4,7 @@
 pub(crate) const BLANK: u8 = 0;
 
 #[derive(Clone, Copy, PartialEq)]
-enum Place {
+enum Context {
     Code,
     Comment,
     Text,
@@ -16,28 +16,30 @@ enum Place {
 /// Returns a script of the same length in bytes. The character that opens a text counts as code.
 pub(crate) fn blank_all_but_code(script: &str) -> String {
     let mut code = String::with_capacity(script.len());
-    let mut place = Place::Code;
+    let mut context = Context::Code;
     let mut is_escaped = false;
 
     for (index, character) in script.char_indices() {
-        if matches!(place, Place::Code | Place::Interpolation) {
+        if matches!(context, Context::Code | Context::Interpolation) {
             code.push(character);
         } else {
             code.extend(std::iter::repeat_n(char::from(BLANK), character.len_utf8()));
         }
 
         let (before, rest) = script.split_at(index);
-        place = match (place, character) {
-            _ if is_escaped => place,
-            (Place::Code, '/') if rest.starts_with("//") => Place::Comment,
-            (Place::Code, '/') if before.trim_end().ends_with(['~', ':']) => Place::Pattern,
-            (Place::Code, '"') | (Place::Interpolation, '}') => Place::Text,
-            (Place::Text, '$') if rest.starts_with("${") => Place::Interpolation,
-            (Place::Text, '"') | (Place::Comment, '\n') | (Place::Pattern, '/') => Place::Code,
-            _ => place,
+        context = match (context, character) {
+            _ if is_escaped => context,
+            (Context::Code, '/') if rest.starts_with("//") => Context::Comment,
+            (Context::Code, '/') if before.trim_end().ends_with(['~', ':']) => Context::Pattern,
+            (Context::Code, '"') | (Context::Interpolation, '}') => Context::Text,
+            (Context::Text, '$') if rest.starts_with("${") => Context::Interpolation,
+            (Context::Text, '"') | (Context::Comment, '\n') | (Context::Pattern, '/') => {
+                Context::Code
+            }
+            _ => context,
         };
         is_escaped =
-            !is_escaped && character == '\\' && matches!(place, Place::Text | Place::Pattern);
+            !is_escaped && character == '\\' && matches!(context, Context::Text | Context::Pattern);
     }
     code
 }

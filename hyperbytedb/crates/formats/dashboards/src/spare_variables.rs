@@ -42,12 +42,12 @@ impl SpareVariables {
             .filter(|definition| !copied.contains(&definition.to_string()))
             .filter(|definition| names.insert(text(&definition["name"])))
             .cloned();
-        let mut holder = holder_of(spare.collect());
+        let mut dashboard = dashboard_with(spare.collect());
         let index = by_name(&definitions);
-        add_used_variables(&mut holder, |name| index.get(name).copied());
+        add_used_variables(&mut dashboard, |name| index.get(name).copied());
 
         Self {
-            valid: holder.variables,
+            valid: dashboard.variables,
             invalid,
         }
     }
@@ -65,7 +65,7 @@ fn unassociated_variables(template: &Template) -> impl Iterator<Item = &Resource
 }
 
 /// A dashboard without cells, through which variables get the treatment of those in a real one.
-fn holder_of(variables: Vec<Value>) -> Dashboard {
+fn dashboard_with(variables: Vec<Value>) -> Dashboard {
     Dashboard {
         name: "variables".to_string(),
         variables,
@@ -76,5 +76,8 @@ fn holder_of(variables: Vec<Value>) -> Dashboard {
 fn checked(spec: &Value) -> Result<Value, InvalidDashboard> {
     let mut definition = spec.clone();
     remove_associations(&mut definition);
-    Ok(holder_of(vec![definition]).checked()?.variables.remove(0))
+    Ok(dashboard_with(vec![definition])
+        .checked()?
+        .variables
+        .remove(0))
 }

@@ -145,7 +145,7 @@ impl Template {
 
     /// A template that has only these definitions of variables.
     #[must_use]
-    pub fn of_variables(definitions: Vec<Value>) -> Self {
+    pub fn from_variables(definitions: Vec<Value>) -> Self {
         let resource = |spec: Value| Resource {
             kind_name: "Variable".to_string(),
             key: String::new(),

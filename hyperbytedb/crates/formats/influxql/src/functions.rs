@@ -34,7 +34,7 @@ pub struct FunctionFacts {
 impl FunctionFacts {
     /// The facts about the function of this name, in a statement without `fill(hold, …)`. An unknown function counts as a
     /// transformation, about which nothing may be assumed.
-    fn of(name: &str) -> Self {
+    fn for_function(name: &str) -> Self {
         let reach = match name {
             "bottom" | "count" | "count_hll" | "distinct" | "first" | "last" | "max" | "mean"
             | "median" | "min" | "mode" | "percentile" | "sample" | "spread" | "stddev" | "sum"
@@ -56,10 +56,10 @@ impl FunctionFacts {
         }
     }
 
-    /// As [`FunctionFacts::of`], under `fill(hold, …)`. `integral` then adds up held values, instead of drawing lines
+    /// As [`FunctionFacts::for_function`], under `fill(hold, …)`. `integral` then adds up held values, instead of drawing lines
     /// between the points of the range.
-    fn of_held(name: &str) -> Self {
-        let facts = Self::of(name);
+    fn for_function_with_hold(name: &str) -> Self {
+        let facts = Self::for_function(name);
         if facts.reach == Reach::WholeRange && name != "integral" {
             return facts;
         }
@@ -76,8 +76,8 @@ impl SelectStatement {
     #[must_use]
     pub fn find_function(&self, test: impl Fn(FunctionFacts) -> bool) -> Option<&str> {
         let facts_of = match self.fill {
-            Fill::Hold { .. } => FunctionFacts::of_held,
-            _ => FunctionFacts::of,
+            Fill::Hold { .. } => FunctionFacts::for_function_with_hold,
+            _ => FunctionFacts::for_function,
         };
 
         let mut found = None;

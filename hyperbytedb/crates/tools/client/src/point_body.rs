@@ -130,7 +130,7 @@ mod tests {
 
     use super::*;
 
-    fn body_of(series: &[&str]) -> PointBody {
+    fn body_with_series(series: &[&str]) -> PointBody {
         let mut builder = PointBodyBuilder::default();
         for lines in series {
             let mut batch = decode(lines.as_bytes(), &DecodeOptions::default()).batch;
@@ -162,6 +162,9 @@ mod tests {
             "n s=\"text\" 4\nn s=\"\" 5",
         ];
 
-        assert_eq!(divide(&body_of(&series)).join("\n"), series.join("\n"));
+        assert_eq!(
+            divide(&body_with_series(&series)).join("\n"),
+            series.join("\n")
+        );
     }
 }

@@ -29,7 +29,7 @@ pub(crate) fn import(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     let template = read_template(&request.body).map_err(refusal)?;
 
     let writer = node.dashboards.lock();
-    let stored_variables = Template::of_variables(node.dashboards.variables()?);
+    let stored_variables = Template::from_variables(node.dashboards.variables()?);
     let dashboards = gather_dashboards(&template, slice::from_ref(&stored_variables))
         .map_err(|cause| refusal(cause.to_string()))?;
     let as_in_file =
@@ -112,9 +112,9 @@ fn import_dashboard(
 /// Returns true if `stored` equals `imported`, or differs only in the variables that the file has left to the node. Other templates
 /// may have replaced those since. It does not count if it lacks one that it needs and that the node now has.
 fn is_earlier_import(stored: &Dashboard, imported: &Dashboard, as_in_file: &Dashboard) -> bool {
-    let own = by_name(&as_in_file.variables);
+    let from_file = by_name(&as_in_file.variables);
     let mut from_node = by_name(&imported.variables);
-    from_node.retain(|name, _| !own.contains_key(name));
+    from_node.retain(|name, _| !from_file.contains_key(name));
 
     let without_those = |dashboard: &Dashboard| {
         let mut dashboard = dashboard.clone();

@@ -234,7 +234,7 @@ impl DashboardStore {
                 json_in(table, row).and_then(|json| serde_json::from_slice::<Value>(json).ok()),
             );
         })?;
-        Ok(SpareVariables::find(&[Template::of_variables(specs)], &[]).valid)
+        Ok(SpareVariables::find(&[Template::from_variables(specs)], &[]).valid)
     }
 
     fn visit_rows(
