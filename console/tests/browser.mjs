@@ -19,6 +19,7 @@ const DIFFER_BY_LOGIN = [
   'history_and_saved_queries_outlive_the_tab_without_passwords',
   'only_administrators_are_offered_to_kill_queries_of_others',
   'users_are_created_given_passwords_and_dropped',
+  'display_keeps_itself_current_until_its_token_is_revoked',
   'random_grants_match_what_the_node_allows',
   'refused_delete_names_the_command_and_only_administrators_can_remove_readings',
 ]

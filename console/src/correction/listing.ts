@@ -2,6 +2,7 @@
 import { splitBucket } from '../alerts/script'
 import { identifier, source } from '../influxql/quote'
 import { databaseLabel } from '../names'
+import { loadMappings, type Mapping } from '../server/buckets'
 import { type Bucket, describeDatabase, lookUp, type TableDescription } from '../server/correction'
 import { continuousQueries } from '../server/continuous'
 import { type Cell, rows } from '../server/query'
@@ -22,18 +23,12 @@ export interface ChartTable extends TableDescription {
 /** An empty policy stands for the default one. */
 type Names = Pick<Bucket, 'database' | 'policy' | 'isOnlyPolicy'>
 
-interface Mapping {
-  retention_policy: string
-  default: boolean
-  bucketID: string
-}
-
 export const bucketText = (names: Names): string => `“${databaseLabel(names, names.isOnlyPolicy)}”`
 
 /** The node also lists a bucket's own names as a mapping, unless another mapping hides them. */
 async function findMapping(names: Names, signal: AbortSignal): Promise<Mapping> {
-  const { content } = await json<{ content: Mapping[] }>('api/v2/dbrps', { parameters: { db: names.database }, signal })
-  const found = content.find((mapping) => (names.policy ? mapping.retention_policy === names.policy : mapping.default))
+  const mappings = await loadMappings(names.database, signal)
+  const found = mappings.find((mapping) => (names.policy ? mapping.retention_policy === names.policy : mapping.default))
   if (!found) throw new Error(`There is no database ${bucketText(names)}.`)
   return found
 }

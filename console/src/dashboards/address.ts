@@ -35,6 +35,9 @@ export function chosenLabels(parameters: Parameters): Map<string, string> {
   return new Map(labels)
 }
 
+export const labelParameters = (labels: [name: string, label: string][]): Parameters =>
+  Object.fromEntries(labels.map(([name, label]) => [VARIABLE_PREFIX + name, label]))
+
 /** Changes some parameters. The browser's Back button undoes that. */
 export function choose(change: Parameters): void {
   setRoute({ page: 'dashboards', parameters: { ...route.value.parameters, ...change } }, 'pushState', COMPLETE)
@@ -82,7 +85,7 @@ export function useKeptGuesses(parameters: Parameters, guesses: [name: string, l
   useLayoutEffect(() => {
     if (guesses.length === 0 || route.value.parameters !== parameters) return
 
-    const change = Object.fromEntries(guesses.map(([name, label]) => [VARIABLE_PREFIX + name, label]))
+    const change = labelParameters(guesses)
     setRoute({ page: 'dashboards', parameters: { ...parameters, ...change } }, 'replaceState', COMPLETE)
   })
 }

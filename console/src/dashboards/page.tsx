@@ -1,6 +1,7 @@
 /** The page of one dashboard. */
 import type { JSX } from 'preact'
 import { useEffect, useMemo, useState } from 'preact/hooks'
+import { DisplayDialog, useMayShowOnDisplay } from '../display/dialog'
 import { draftOf, useDraft } from '../drafts'
 import { DEFAULT_RANGE } from '../explorer/query-spec'
 import { Loading } from '../parts/list'
@@ -129,7 +130,8 @@ function Overview(props: OpenProps & { onOpenEditor(index?: number): void }): JS
   const { dashboard, editor, parameters, onOpenEditor } = props
   const { saveError, hasEdits } = useShared(editor.state)
   const canEdit = dashboard.canWrite
-  const [dialog, setDialog] = useState<'variables' | 'rename' | 'delete'>()
+  const mayShowOnDisplay = useMayShowOnDisplay()
+  const [dialog, setDialog] = useState<'display' | 'variables' | 'rename' | 'delete'>()
   const [download, setDownload] = useState<{ error?: Error }>()
 
   const closeDialog = (): void => setDialog(undefined)
@@ -143,6 +145,11 @@ function Overview(props: OpenProps & { onOpenEditor(index?: number): void }): JS
       <button type="button" disabled={hasEdits} onClick={startDownload}>
         Download
       </button>
+      {mayShowOnDisplay && (
+        <button type="button" onClick={() => setDialog('display')}>
+          Show on a display…
+        </button>
+      )}
       {canEdit && (
         <>
           <button type="button" onClick={() => onOpenEditor()}>
@@ -179,6 +186,7 @@ function Overview(props: OpenProps & { onOpenEditor(index?: number): void }): JS
         onOpenEditor={onOpenEditor}
         onEdit={canEdit ? (charts) => editor.edit({ charts }) : undefined}
       />
+      {dialog === 'display' && <DisplayDialog dashboard={dashboard} parameters={parameters} onClose={closeDialog} />}
       {dialog === 'variables' && (
         <VariablesDialog
           variables={dashboard.variables}

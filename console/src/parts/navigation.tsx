@@ -5,9 +5,13 @@ import { link, setRoute } from '../route'
 import { useSession } from '../server/access'
 import { leave } from '../server/session'
 
-/** Also leaves the current address, because it may hold a statement that the next user must not run. */
-function signOut(): void {
+/** The current address may hold a statement that the next user must not run. */
+export function leavePage(): void {
   setRoute({ page: 'overview', parameters: {} }, 'replaceState')
+}
+
+function signOut(): void {
+  leavePage()
   leave()
 }
 

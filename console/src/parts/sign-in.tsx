@@ -10,7 +10,7 @@ export function SignInDialog() {
     event.preventDefault()
     const form = new FormData(event.currentTarget as HTMLFormElement)
     const text = (name: string) => String(form.get(name) ?? '')
-    enter({ user: text('user'), password: text('password') }, form.has('keep'))
+    enter({ user: text('user'), password: text('password') }, form.has('stays'))
   }
   return (
     <Modal title="Sign in" onClose={asked.end}>
@@ -27,8 +27,11 @@ export function SignInDialog() {
           Password <input name="password" type="password" autocomplete="current-password" />
         </label>
         <label class="check">
-          <input name="keep" type="checkbox" /> Keep until this tab is closed
+          <input name="stays" type="checkbox" defaultChecked={credentials.value?.stays} /> Stay signed in
         </label>
+        <small>
+          New tabs are then signed in too, until the console has not been used for an hour or the node restarts.
+        </small>
         <footer>
           <button class="primary">Sign in</button>
         </footer>

@@ -56,16 +56,14 @@ export function NewUserDialog({ onDone, onClose }: Pick<UserDialogProps, 'onDone
 
 export function PasswordDialog({ user, context, onDone, onClose }: UserDialogProps): JSX.Element {
   const [password, setPassword] = useState(NO_PASSWORD)
-  const finish = (): void => {
-    if (user.name === context.self) replacePassword(password.password)
-    onDone(`Set the password of ${user.name}.`)
-  }
+  const staySignedIn = (): Promise<void> => replacePassword(password.password)
   return (
     <StatementDialog
       title={`Password of ${user.name}`}
       action="Set password"
       plan={planPassword(user.name, password)}
-      onDone={finish}
+      verify={user.name === context.self ? staySignedIn : undefined}
+      onDone={() => onDone(`Set the password of ${user.name}.`)}
       onClose={onClose}
     >
       <PasswordFields isFirst value={password} onChange={setPassword} />

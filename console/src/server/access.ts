@@ -26,6 +26,8 @@ export interface Session {
   tasks: Rights
   secrets: Rights
   dashboards: Rights
+  /** Missing on an older member behind the same load balancer. */
+  tokens?: Rights
 }
 
 /** Empty while the first response for this user is pending. */

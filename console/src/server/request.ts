@@ -1,51 +1,25 @@
+import { nodeUrl } from './node-url'
 import { RequestError } from './request-error'
-import { accessRevision, askForCredentials, type Credentials, credentials } from './session'
+import { type Call, noAnswer, send } from './send'
+import { accessRevision, askForCredentials, credentials } from './session'
 
+export { nodeUrl } from './node-url'
 export { hasStatus, RequestError } from './request-error'
+export type { Call } from './send'
 
-export interface Call {
-  method?: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
-  parameters?: Record<string, string | undefined>
-  body?: BodyInit
-  accept?: string
-  headers?: Record<string, string>
-  signal?: AbortSignal
+/** Set while the page is a display, which has a token or needs none. */
+let display: { token?: string } | undefined
+
+/** Makes all further requests use the token of a display. They then never use a session, nor ask for a password. */
+export function actAsDisplay(token: string | undefined): void {
+  display = { token }
 }
-
-/** The node's root, with the prefix that a proxy may have put in front of it. */
-export const nodeUrl = () => new URL('..', location.href.replace(/[?#].*/, '')).href
 
 /** The node's root as clients want it, without a final slash. */
 export const clientUrl = (): string => nodeUrl().replace(/\/$/, '')
 
 /** Whether the browser reaches the node by an address of its own machine. */
 export const isOnSameMachine = (): boolean => /^(localhost|127\.[\d.]+|\[::1\])$/.test(location.hostname)
-
-function authorization({ user, password }: Credentials): string {
-  const bytes = new TextEncoder().encode(`${user}:${password}`)
-  return `Basic ${btoa(String.fromCharCode(...bytes))}`
-}
-
-const noAnswer = (): RequestError => new RequestError(0, `${nodeUrl()} does not answer. Is the node running?`)
-
-async function send(path: string, call: Call, as: Credentials | undefined): Promise<Response> {
-  const url = new URL(path, nodeUrl())
-  for (const [name, value] of Object.entries(call.parameters ?? {})) {
-    if (value !== undefined) url.searchParams.set(name, value)
-  }
-  const headers = new Headers(call.headers)
-  if (call.accept) headers.set('Accept', call.accept)
-  // No page of another origin can send this header, so the node knows its console behind any proxy.
-  headers.set('X-Hyperbytedb-Console', '1')
-  if (as) headers.set('Authorization', authorization(as))
-  try {
-    // With credentials of its own, the browser would open a form of its own.
-    return await fetch(url, { ...call, headers, credentials: 'omit', cache: 'no-store' })
-  } catch (error) {
-    if (call.signal?.aborted) throw error
-    throw noAnswer()
-  }
-}
 
 /** The text of an error, which the node has as JSON, but for paths that it does not know. Throws if a proxy misses the node. */
 async function reasonOf(response: Response, path: string): Promise<{ reason: string; body?: unknown }> {
@@ -73,12 +47,14 @@ async function reasonOf(response: Response, path: string): Promise<{ reason: str
 export async function request(path: string, call: Call = {}): Promise<Response> {
   for (;;) {
     const as = credentials.value
-    const response = await send(path, call, as)
+    const response = await (as && !display
+      ? as.send(path, call)
+      : send(path, call, display?.token && `Token ${display.token}`))
     const isRefused = [401, 403].includes(response.status) && path !== 'api/v1/session'
     if (isRefused || call.parameters?.read_only === 'false') accessRevision.value++
     if (response.ok) return response
     const { reason, body } = await reasonOf(response, path)
-    if (response.status !== 401) throw new RequestError(response.status, reason, body)
+    if (response.status !== 401 || display) throw new RequestError(response.status, reason, body)
     // Somebody may have signed in meanwhile.
     if (credentials.value === as) await askForCredentials(as ? reason : '')
     if (credentials.value === as) throw new RequestError(401, 'Sign in to see this.')

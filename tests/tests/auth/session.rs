@@ -52,6 +52,7 @@ fn observed_session(client: &Client, user: &str) -> Value {
         "databases": databases,
         "tasks": both_rights(uses_tasks),
         "secrets": both_rights(admin),
+        "tokens": both_rights(admin),
         "dashboards": both_rights(admin),
     })
 }
@@ -70,6 +71,7 @@ fn session_matches_real_access_after_grants_renames_and_drops() {
             "databases": [],
             "tasks": both_rights(false),
             "secrets": both_rights(false),
+            "tokens": both_rights(false),
             "dashboards": both_rights(false),
         })
     );
@@ -109,6 +111,7 @@ fn session_without_authentication_allows_everything() {
         "databases": [{ "name": "a", "read": true, "write": true }],
         "tasks": both_rights(true),
         "secrets": both_rights(true),
+        "tokens": both_rights(true),
         "dashboards": both_rights(true),
     });
     assert_eq!(node.client().get(SESSION).json(), expected);

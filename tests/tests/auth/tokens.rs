@@ -4,6 +4,7 @@ mod agents;
 mod buckets;
 mod challenges;
 mod cluster;
+mod console_access;
 mod deletes;
 mod lifecycle;
 mod mappings;

@@ -4,8 +4,9 @@ mod web_access;
 
 use std::process::Command;
 
+use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
 use process_tests::random::seed_or;
-use process_tests::{Sandbox, tests_path, tools};
+use process_tests::{Cluster, Sandbox, tests_path, tools, wait};
 
 /// Runs a program in the console's folder.
 fn run(program: &str, arguments: &[&str]) {
@@ -45,6 +46,44 @@ fn console_login_works() {
         .run("CREATE USER admin WITH PASSWORD 'secret' WITH ALL PRIVILEGES");
     let url = node.url().replace("://", "://admin:secret@");
     run("node", &["tests/browser.mjs", &url]);
+}
+
+#[test]
+fn console_stays_signed_in_behind_a_load_balancer_before_three_members() {
+    let mut cluster = Cluster::new(3);
+    cluster.set("auth", "enabled", "true");
+    cluster.set("cluster", "secret", "\"what-all-three-share\"");
+    for node in &mut cluster.nodes {
+        node.start();
+    }
+
+    let set_up =
+        r#"{"username": "admin", "password": "made-up-secret", "org": "home", "bucket": "shared"}"#;
+    wait::until("the set-up is done", RECOVERY_TIMEOUT, || {
+        let reply = cluster
+            .client(0)
+            .send("POST", "/api/v2/setup", &[], set_up)
+            .ok()?;
+        // An attempt whose outcome was unknown may have succeeded.
+        [201, 422].contains(&reply.status).then_some(())
+    });
+    wait::until("all members are ready", RECOVERY_TIMEOUT, || {
+        cluster
+            .nodes
+            .iter()
+            .all(ClusterNode::is_ready)
+            .then_some(())
+    });
+
+    let urls: Vec<String> = cluster
+        .urls()
+        .iter()
+        .map(|url| url.replace("://", "://admin:made-up-secret@"))
+        .collect();
+    run(
+        "node",
+        &["tests/balancer.mjs", &urls[0], &urls[1], &urls[2]],
+    );
 }
 
 #[test]

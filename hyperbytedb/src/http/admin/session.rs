@@ -39,6 +39,7 @@ pub fn describe(request: &HttpRequest, is_auth_enabled: bool, engine: &Engine) -
             "databases": databases,
             "tasks": rights(ResourceType::Tasks),
             "secrets": rights(ResourceType::Secrets),
+            "tokens": rights(ResourceType::Authorizations),
             "dashboards": {
                 "read": may_use_dashboard(&identity, Action::Read, None) || identity.can_manage_any(Action::Read, ResourceType::Dashboards),
                 "write": may_use_dashboard(&identity, Action::Write, None),

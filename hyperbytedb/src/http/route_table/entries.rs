@@ -329,11 +329,11 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Takes a user and password in the `Authorization` header, and sets the cookie of a \
-        [session](tokens.md#sessions).",
+        [session](tokens.md#sessions). The console gets the session's key in the JSON member `session` instead.",
         ..Route::new("/api/v2/signin", "POST, OPTIONS", RouteAction::SignIn)
     },
     Route {
-        description: "Ends the session of the cookie.",
+        description: "Ends the session with which the request is sent.",
         ..Route::new("/api/v2/signout", "POST, OPTIONS", RouteAction::SignOut)
     },
     Route {
@@ -415,7 +415,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `user` | The user's name; `null` if authentication is off or no admin exists yet. |\n\
         | `admin` | Whether the caller has admin privileges. Everybody has them if authentication is off. |\n\
         | `databases` | The databases that the caller may read or write, each with `name`, `read` and `write`. |\n\
-        | `tasks`, `secrets`, `dashboards` | The caller's rights on all of them, as `read` and `write`. For `read`, one dashboard is enough. |",
+        | `tasks`, `secrets`, `tokens`, `dashboards` | The caller's rights on all of them, as `read` and `write`. For `read`, one dashboard is enough. |",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/session""#,
         ..Route::new("/api/v1/session", "GET", RouteAction::Session)
     },

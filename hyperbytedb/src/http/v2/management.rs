@@ -1,14 +1,15 @@
 //! Connects the management routes of InfluxDB 2.x to HTTP, and signs users in and out.
 
 use api_v2::{ApiError, ApiRequest, ErrorCode, Management, format_body, max_body_bytes};
-use auth::{
-    AuthError, Authenticator, Credentials, Identity, SESSION_COOKIE, generate_token, session_key,
-};
+use auth::{AuthError, Authenticator, Credentials, Identity, SESSION_COOKIE, generate_token};
+use http_server::layers::CONSOLE_HEADER;
+use hyper::StatusCode;
 use hyper::header::{HeaderValue, SET_COOKIE};
+use serde_json::json;
 
 use crate::http::common::error::HttpError;
 use crate::http::common::request::HttpRequest;
-use crate::http::common::response::{HttpResponse, no_content, respond};
+use crate::http::common::response::{HttpResponse, json, no_content, respond};
 use crate::http::route_table::{v2_path, without_final_slash};
 
 /// Serves a management route.
@@ -69,6 +70,10 @@ pub async fn sign_in(
 ) -> Result<HttpResponse, HttpError> {
     require_user(&request.identity)?;
     let credentials = Credentials::from_headers(&request.headers).ok_or(AuthError::Missing)?;
+    if request.headers.contains_key(CONSOLE_HEADER) {
+        return sign_in_console(authenticator, &credentials, &request.identity).await;
+    }
+
     let key = match authenticator.sign_in(&credentials).await {
         // Clients that sign in expect a cookie, even where none is needed.
         Err(_) if !authenticator.is_enabled() => generate_token(),
@@ -77,15 +82,31 @@ pub async fn sign_in(
     Ok(with_cookie(&key, ""))
 }
 
+/// Gives the console the key of a session, and no cookie. If a session would have other rights than the credentials, as
+/// for a token or a password that a user shares with a 1.x account, the console gets none and goes on sending them.
+async fn sign_in_console(
+    authenticator: &Authenticator,
+    credentials: &Credentials,
+    identity: &Identity,
+) -> Result<HttpResponse, HttpError> {
+    match credentials {
+        Credentials::Password { user, .. } if identity.equals_session_of(user) => {
+            let key = authenticator.sign_in(credentials).await?;
+            Ok(json(StatusCode::OK, &json!({ "session": key })))
+        }
+        _ => Ok(no_content()),
+    }
+}
+
 /// `POST /api/v2/signout`.
 ///
 /// # Errors
-/// When the request has no cookie of a session.
+/// When the request has no session of this node.
 pub fn sign_out(
     authenticator: &Authenticator,
     request: &HttpRequest,
 ) -> Result<HttpResponse, HttpError> {
-    let outcome = authenticator.sign_out(session_key(&request.headers).unwrap_or_default());
+    let outcome = authenticator.sign_out(&request.headers);
     if authenticator.is_enabled() {
         outcome?;
     }

@@ -285,7 +285,7 @@ fn token_of_a_recreated_policy_sees_nothing_of_the_earlier_one_in_the_iceberg_ca
 }
 
 /// Each route of the manual that needs credentials, with one of its methods, and whether it is for admins.
-fn protected_routes() -> Vec<(String, String, bool)> {
+pub(super) fn protected_routes() -> Vec<(String, String, bool)> {
     let manual = std::fs::read_to_string(tests_path("../docs/reference/http.md")).unwrap();
     let mut routes = Vec::new();
     for row in manual.lines().filter(|line| line.starts_with("| [`/")) {

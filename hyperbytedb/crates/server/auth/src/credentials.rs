@@ -11,6 +11,9 @@ use super::AuthError;
 /// The cookie that holds the key of a session, as InfluxDB names it.
 pub const SESSION_COOKIE: &str = "influxdb-oss-session";
 
+/// The most keys that are read from the header of a request. Each costs a hash.
+const MAX_HEADER_SESSIONS: usize = 12;
+
 /// The credentials of a request.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Credentials {
@@ -66,6 +69,15 @@ fn authorization(headers: &HeaderMap) -> Option<&str> {
 pub fn header_token(headers: &HeaderMap) -> Option<&str> {
     let (scheme, rest) = authorization(headers)?.split_once(' ')?;
     (scheme.eq_ignore_ascii_case("token") || scheme.eq_ignore_ascii_case("bearer")).then_some(rest)
+}
+
+/// The keys after `Session` in the header `Authorization`. A session is valid only on its node, so behind a load
+/// balancer the console sends one for each member.
+pub fn header_session_keys(headers: &HeaderMap) -> Option<impl Iterator<Item = &str>> {
+    let (scheme, keys) = authorization(headers)?.split_once(' ')?;
+    scheme
+        .eq_ignore_ascii_case("session")
+        .then(|| keys.split(',').take(MAX_HEADER_SESSIONS))
 }
 
 /// The key in the cookie of a session.

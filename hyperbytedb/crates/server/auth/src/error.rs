@@ -19,6 +19,9 @@ pub enum AuthError {
     /// The token or session is unknown.
     #[error("unauthorized access")]
     UnknownToken,
+    /// The console's session is unknown. No other node can vouch for it, unlike for a token.
+    #[error("your session has ended; sign in again")]
+    SessionEnded,
     #[error("unauthorized access: token is inactive")]
     InactiveToken,
     #[error("user not found")]

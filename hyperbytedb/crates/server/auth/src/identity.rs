@@ -15,7 +15,7 @@ use super::{CheckedPassword, Forbidden};
 /// How a user was authenticated.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Login {
-    /// By a password or a JSON Web Token, or by the server on the user's behalf.
+    /// By a password, the console's session or a JSON Web Token, or by the server on the user's behalf.
     #[default]
     Password,
     /// By a name and a password that are both the user's and those of this login for 1.x clients. The rights of both
@@ -322,6 +322,12 @@ impl Identity {
     #[must_use]
     pub fn has_v2_login(&self) -> bool {
         matches!(self.login(), Some(Login::Session | Login::Token { .. }))
+    }
+
+    /// Returns true if a session of the user with this name would have just the rights of this identity.
+    #[must_use]
+    pub fn equals_session_of(&self, name: &str) -> bool {
+        self.login() == Some(&Login::Password) && self.name() == Some(name)
     }
 
     /// Returns true for one of InfluxDB 2.x's logins for 1.x clients.

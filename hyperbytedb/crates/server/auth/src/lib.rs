@@ -34,7 +34,9 @@ pub use authorize::{
     Forbidden, authorize, authorize_statement, may_read, may_see_query, may_use_policy, may_write,
 };
 pub use checked_password::CheckedPassword;
-pub use credentials::{Credentials, SESSION_COOKIE, header_token, session_key};
+pub use credentials::{
+    Credentials, SESSION_COOKIE, header_session_keys, header_token, session_key,
+};
 pub use error::AuthError;
 pub use identity::{AuthenticatedUser, Identity, Login};
 pub use password::{PasswordChecker, hash_password, is_supported_hash, verify_password};

@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
+use hyper::HeaderMap;
 use hyper::header::ORIGIN;
 use hyper::http::request::Parts;
 use storage::{Engine, ResourceId, TaskOwner};
 
-use super::credentials::{header_token, session_key};
+use super::credentials::{header_session_keys, header_token, session_key};
 use super::equal_logins::EqualLogins;
 use super::rights_cache::RightsCache;
 use super::sessions::Sessions;
@@ -112,7 +113,12 @@ impl Authenticator {
             return Ok(Identity::Anonymous);
         }
         let credentials = match Credentials::from_request(request, query) {
-            Err(missing) => return self.resume_session(request).unwrap_or(Err(missing)),
+            Err(missing) => {
+                return self
+                    .resume_header_session(&request.headers)
+                    .or_else(|| self.resume_cookie_session(request))
+                    .unwrap_or(Err(missing));
+            }
             Ok(credentials) => credentials,
         };
         if let Some(identity) = self.log_in_with_token(&credentials, request) {
@@ -135,7 +141,7 @@ impl Authenticator {
     pub fn has_v2_login(&self, request: &Parts, query: &str) -> bool {
         match Credentials::from_request(request, query) {
             Ok(credentials) => self.log_in_with_token(&credentials, request).is_some(),
-            Err(_) => matches!(self.resume_session(request), Some(Ok(_))),
+            Err(_) => matches!(self.resume_cookie_session(request), Some(Ok(_))),
         }
     }
 
@@ -153,13 +159,18 @@ impl Authenticator {
         Ok(sessions.open(&user.name, user.created, hash, Instant::now()))
     }
 
-    /// Ends a session.
+    /// Ends the sessions in the header `Authorization` of a request, or else that of its cookie.
     ///
     /// # Errors
-    /// When there is none with this key.
-    pub fn sign_out(&self, key: &str) -> Result<(), AuthError> {
-        let was_open = self.sessions.close(key);
-        if was_open {
+    /// When this node has none of them.
+    pub fn sign_out(&self, headers: &HeaderMap) -> Result<(), AuthError> {
+        let keys: Vec<&str> = match header_session_keys(headers) {
+            Some(keys) => keys.collect(),
+            None => session_key(headers).into_iter().collect(),
+        };
+
+        let closed_count = keys.iter().filter(|key| self.sessions.close(key)).count();
+        if closed_count > 0 {
             Ok(())
         } else {
             Err(AuthError::UnknownToken)
@@ -343,32 +354,40 @@ impl Authenticator {
         })
     }
 
+    /// Returns `None` if the header has no session. No browser adds this header by itself, so it counts on all routes. It
+    /// stands for the console's password, and so gets the answers of 1.x as a password does.
+    fn resume_header_session(&self, headers: &HeaderMap) -> Option<Result<Identity, AuthError>> {
+        let identity =
+            header_session_keys(headers)?.find_map(|key| self.resume_session(key, Login::Password));
+        Some(identity.ok_or(AuthError::SessionEnded))
+    }
+
     /// Returns `None` if the request has no cookie that counts. Browsers send a cookie also for pages on other ports of
     /// the same host, so it does not count if a page made the request.
-    fn resume_session(&self, request: &Parts) -> Option<Result<Identity, AuthError>> {
+    fn resume_cookie_session(&self, request: &Parts) -> Option<Result<Identity, AuthError>> {
         let key = session_key(&request.headers)?;
         let headers = &request.headers;
         let is_from_page = headers.contains_key(ORIGIN) || headers.contains_key("sec-fetch-site");
         if is_from_page || !request.uri.path().starts_with("/api/v2/") {
             return None;
         }
-        let user = self
-            .sessions
-            .renew(key, Instant::now())
-            .and_then(|session| {
-                self.engine.with_schema(|schema| {
-                    let user = schema
-                        .user(&session.user)
-                        .ok()
-                        .filter(|user| schema.may_log_in(user));
-                    let user = user.filter(|user| self.sessions.belongs_to(&session, user))?;
-                    let mut user = AuthenticatedUser::for_user(user, Login::Session, schema);
-                    user.password.add_session(session, self.sessions.clone());
-                    Some(user)
-                })
-            });
-        let identity = user.map(|user| Identity::User(Arc::new(user)));
+
+        let identity = self.resume_session(key, Login::Session);
         Some(identity.ok_or(AuthError::UnknownToken))
+    }
+
+    /// Returns `None` if the session has ended.
+    fn resume_session(&self, key: &str, login: Login) -> Option<Identity> {
+        let session = self.sessions.renew(key, Instant::now())?;
+
+        self.engine.with_schema(|schema| {
+            let user = schema.user(&session.user).ok().filter(|user| {
+                schema.may_log_in(user) && self.sessions.belongs_to(&session, user)
+            })?;
+            let mut user = AuthenticatedUser::for_user(user, login, schema);
+            user.password.add_session(session, self.sessions.clone());
+            Some(Identity::User(Arc::new(user)))
+        })
     }
 
     fn log_in_with_jwt(&self, token: &str) -> Result<Identity, AuthError> {

@@ -1,0 +1,50 @@
+// Uses the page behind a load balancer that sends each request to the next member: node tests/balancer.mjs URL…
+// The URLs have an administrator, as in http://admin:secret@…, and the cluster has the database `shared`.
+import { equal } from 'node:assert/strict'
+import { button } from './browser/admin.mjs'
+import { go, openBrowser, withPage } from './browser/browser.mjs'
+import { eventually } from './browser/exploring.mjs'
+import { Node } from './browser/node.mjs'
+import { withProxy } from './browser/proxy.mjs'
+import { signIn } from './browser/session.mjs'
+
+const members = process.argv.slice(2).map((url) => new Node(url))
+let turn = 0
+
+const storedKeys = (page) => page.evaluate(() => JSON.parse(Object.values(sessionStorage)[0]).keys)
+
+async function statusesOf(keys) {
+  const headers = { Authorization: `Session ${keys.join(',')}` }
+  const answers = await Promise.all(members.map(({ url }) => fetch(`${url}/api/v1/session`, { headers })))
+  return answers.map(({ status }) => status)
+}
+
+async function visitTwoPages(page) {
+  await go(page, 'users')
+  await page.getByRole('rowheader', { name: members[0].user }).waitFor()
+  await go(page, 'overview')
+  await page.getByRole('link', { name: 'shared' }).waitFor()
+  equal(await page.getByRole('dialog').count(), 0)
+}
+
+async function test(page) {
+  await signIn(page, members[0])
+  const afterVisit = async () => {
+    await visitTwoPages(page)
+    return statusesOf(await storedKeys(page))
+  }
+  await eventually(afterVisit, [200, 200, 200], 'each member has a session')
+
+  await page.reload()
+  await visitTwoPages(page)
+
+  const keys = await storedKeys(page)
+  await button(page, 'Sign out').click()
+  await eventually(() => statusesOf(keys), [401, 401, 401], 'each session has ended')
+}
+
+const browser = await openBrowser()
+await withProxy(
+  (path) => members[turn++ % members.length].url + path,
+  (origin) => withPage(browser, origin, test),
+).finally(() => browser.close())
