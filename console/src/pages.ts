@@ -3,6 +3,7 @@ import type { Requirement } from './admin/requirements'
 import { DashboardsPage } from './dashboards/list'
 import { Alerts } from './pages/alerts'
 import { Cardinality } from './pages/cardinality'
+import { Clients } from './pages/clients'
 import { Cluster } from './pages/cluster'
 import { ContinuousQueries } from './pages/continuous'
 import { Iceberg } from './pages/iceberg'
@@ -39,6 +40,7 @@ export const PAGES: { group: string; pages: [string, string, Component, Requirem
   {
     group: 'Activity',
     pages: [
+      ['clients', 'Clients', Clients, 'admin'],
       ['statements', 'Statements', Statements, 'admin'],
       ['running', 'Running', Running, 'read'],
       ['continuous', 'Continuous queries', ContinuousQueries, 'read'],

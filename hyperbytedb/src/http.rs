@@ -3,12 +3,14 @@
 //! - `common` defines requests, responses and errors.
 //! - `route_table` describes every route.
 //! - `v1`, `v2`, `v3`, `flux`, `sql`, `iceberg_catalog`, `admin`, `console` and `replicate` contain the handlers.
+//! - `client_writes` enters the writes into the list of clients.
 //! - `dispatch` calls the handlers.
 //! - `layers` is the middleware that runs before `dispatch`.
 //! - `clickhouse` serves ClickHouse's HTTP interface through the same middleware.
 
 mod admin;
 mod clickhouse;
+mod client_writes;
 mod common;
 mod console;
 mod dispatch;
@@ -28,6 +30,7 @@ pub use admin::compaction::CompactionQueue;
 pub use admin::precautions::Precautions;
 pub use admin::takeover::{TakeoverNotice, TakeoverReport};
 pub use clickhouse::{ClickHouseBackends, ClickHouseService, ClickHouseSwitch};
+pub use client_writes::ClientWrites;
 pub use common::client::ClientKind;
 pub use common::compress::{COMPRESSION_LEVEL, MIN_COMPRESSED_BYTES};
 pub use common::error::HttpError;

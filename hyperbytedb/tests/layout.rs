@@ -25,6 +25,7 @@ const MODULES: &[(&str, Levels)] = &[
             &["common", "service"],
             &["route_table"],
             &[
+                "client_writes",
                 "console",
                 "flux",
                 "iceberg_catalog",
@@ -57,6 +58,7 @@ const MODULES: &[(&str, Levels)] = &[
         &[
             &[
                 "cardinality",
+                "clients",
                 "huge_pages",
                 "login_names",
                 "statement_summary",

@@ -2,6 +2,7 @@ import type { ComponentChildren, JSX } from 'preact'
 import { PRIVILEGE_LABELS } from '../admin/user-plans'
 import { useCurrent } from '../current'
 import { bytes, count } from '../format'
+import { ClientNotice } from '../parts/client-notice'
 import { FirstPoints } from '../parts/first-points'
 import { type Column, Rows } from '../parts/list'
 import { NewDatabase } from '../parts/new-database'
@@ -111,6 +112,7 @@ export function Overview(): JSX.Element {
     <Page title="Overview" tools={isAdmin && <NewDatabase />}>
       <AuthenticationNotice />
       {isAdmin && <TakeoverNotice />}
+      {isAdmin && <ClientNotice />}
       <NodeTiles />
       <Databases />
     </Page>

@@ -1,5 +1,6 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
+import { distance, moment } from '../format'
 import { useLoaded } from '../loaded'
 import { askFirst } from '../parts/change'
 import { List } from '../parts/list'
@@ -8,14 +9,23 @@ import { Page } from '../parts/page'
 import { link } from '../route'
 import { useSession } from '../server/access'
 import { loadBucketNames } from '../server/buckets'
+import { type ClientReport, loadClients } from '../server/clients'
 import { describePermission, describeRevocation, loadTokens, revokeToken, type Token } from '../server/tokens'
 
 const POLL_INTERVAL_MS = 10_000
+
+function lastUseText(id: string, report: ClientReport | undefined): string {
+  if (!report) return 'unknown'
+
+  const use = report.tokens.find((token) => token.id === id)
+  return use ? distance(Date.parse(use.last_use)) : `not since ${moment(Date.parse(report.since))}`
+}
 
 export function Tokens(): JSX.Element {
   const isOpen = useSession().session?.authentication === false
   const loaded = useLoaded('tokens', loadTokens, POLL_INTERVAL_MS)
   const buckets = useLoaded('buckets', loadBucketNames, POLL_INTERVAL_MS).value ?? []
+  const uses = useLoaded('clients', loadClients, POLL_INTERVAL_MS).value
   const [isCreating, setCreating] = useState(false)
   const close = (): void => {
     setCreating(false)
@@ -55,6 +65,7 @@ export function Tokens(): JSX.Element {
           },
           { name: 'User', cell: ({ user }) => user },
           { name: 'Status', cell: ({ status }) => status },
+          { name: 'Last use', cell: ({ id }) => lastUseText(id, uses) },
           {
             name: 'Rights',
             kind: 'long',
@@ -64,6 +75,12 @@ export function Tokens(): JSX.Element {
           { name: '', kind: 'action', cell: revokeButton },
         ]}
       />
+      {uses && Boolean(loaded.value?.length) && (
+        <p class="note">
+          This node knows the last uses since it started at {moment(Date.parse(uses.since))}.
+          {uses.is_cluster && ' It does not know of those on the other nodes of the cluster.'}
+        </p>
+      )}
       {isCreating && <NewTokenDialog onClose={close} />}
     </Page>
   )

@@ -1,9 +1,10 @@
 /** The Overview's notices of a takeover of InfluxDB's data, whose log nobody may have read. */
-import type { ComponentChildren, JSX } from 'preact'
+import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { useLoaded } from '../loaded'
 import { json, request } from '../server/request'
 import { Problem } from './problem'
+import { withCommands } from './with-commands'
 
 const PATH = 'api/v1/takeover'
 
@@ -11,10 +12,6 @@ interface Takeover {
   report: { summary: string; notes: string[] } | null
   warning: string | null
 }
-
-/** The node's messages put commands between backticks. */
-const withCommands = (text: string): ComponentChildren =>
-  text.split('`').map((part, index) => (index % 2 ? <code key={part}>{part}</code> : part))
 
 export function TakeoverNotice(): JSX.Element | null {
   const { value, again } = useLoaded('takeover', (signal) => json<Takeover>(PATH, { signal }))

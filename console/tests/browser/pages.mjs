@@ -22,6 +22,7 @@ const PAGES = [
   ['schema', { db: DATABASE, measurement: HOSTILE }, 'string'],
   ['cardinality', { db: DATABASE, measurement: HOSTILE }, 'Values with most series'],
   ['write', { db: DATABASE }, 'drop it here'],
+  ['clients', {}, 'since it started'],
   ['statements', {}, 'Total time'],
   ['running', {}, 'No query is running'],
   ['continuous', {}, HOSTILE],

@@ -34,7 +34,7 @@ pub fn bind_listeners(
             check_names(&keys)?;
         }
         let parser = parser(config, &keys, section)?;
-        let settings = settings(&keys, section, open_files.max(1));
+        let settings = settings(&keys, section, open_files.max(1))?;
         let transport = settings.tcp.map_or("udp", |_| "tcp");
         let address = format!(
             "{transport}://{} ({}.bind_address)",
@@ -74,8 +74,8 @@ pub(super) fn parser(
         reason: reason.to_string(),
     };
     Ok(match section {
-        ListenerSection::Udp(udp) => Box::new(LineProtocolParser {
-            precision: Precision::parse(&udp.precision).map_err(|error| invalid(&error))?,
+        ListenerSection::Udp(_) => Box::new(LineProtocolParser {
+            precision: precision(keys, section)?,
             allow_unsigned: config.write.unsigned_integers,
         }),
         ListenerSection::Graphite(graphite) => {
@@ -88,11 +88,22 @@ pub(super) fn parser(
     })
 }
 
+fn precision(keys: &ListenerKeys<'_>, section: ListenerSection<'_>) -> Result<Precision, AppError> {
+    let ListenerSection::Udp(udp) = section else {
+        return Ok(Precision::Second);
+    };
+
+    Precision::parse(&udp.precision).map_err(|error| AppError::Listener {
+        key: keys.path.clone(),
+        reason: error.to_string(),
+    })
+}
+
 fn settings(
     keys: &ListenerKeys<'_>,
     section: ListenerSection<'_>,
     open_files: usize,
-) -> ListenerSettings {
+) -> Result<ListenerSettings, AppError> {
     let (protocol, tcp) = match section {
         ListenerSection::Udp(_) => (ListenerProtocol::LineProtocol, None),
         ListenerSection::Collectd(_) => (ListenerProtocol::Collectd, None),
@@ -115,8 +126,9 @@ fn settings(
         }
     };
 
-    ListenerSettings {
+    Ok(ListenerSettings {
         protocol,
+        precision: precision(keys, section)?,
         address: keys.bind_address.to_string(),
         tcp,
         read_buffer_bytes: keys.read_buffer,
@@ -129,5 +141,5 @@ fn settings(
         batch_points: keys.batch_size,
         batch_timeout: keys.batch_timeout.get(),
         max_pending_batches: keys.batch_pending,
-    }
+    })
 }

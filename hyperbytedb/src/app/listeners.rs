@@ -57,9 +57,6 @@ struct Port {
 struct OuterLayers {
     response_headers: ResponseHeaders,
     access_log: Option<Arc<AccessLog>>,
-    /// True if a layer reads the address of a client. The access log shows it, and the count of refused writes
-    /// recognizes by it a request that returns with credentials.
-    needs_client_addresses: bool,
 }
 
 impl OuterLayers {
@@ -75,7 +72,6 @@ impl OuterLayers {
                     path: logging.access_log_path.clone(),
                     error,
                 })?,
-            needs_client_addresses: logging.access_log || config.auth.enabled,
         })
     }
 
@@ -90,9 +86,7 @@ impl OuterLayers {
 
 impl Port {
     fn start(mut server: Server, layers: &OuterLayers, refusal: &HttpService) -> Self {
-        if layers.needs_client_addresses {
-            server.attach_client_addresses();
-        }
+        server.attach_client_addresses();
 
         let (gate, opener) = StartGate::closed(layers.wrap(refusal.clone()));
         let (running, stopped) = oneshot::channel();

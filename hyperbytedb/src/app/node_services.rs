@@ -29,7 +29,7 @@ use tower::Layer;
 
 use super::{AppError, settings};
 use crate::http::{
-    ActiveBackups, CompactionQueue, Dispatcher, HttpGate, Precautions, RouteBackends,
+    ActiveBackups, ClientWrites, CompactionQueue, Dispatcher, HttpGate, Precautions, RouteBackends,
     TakeoverNotice, VersionRule,
 };
 
@@ -223,6 +223,10 @@ impl NodeServices {
             engine: components.engine.clone(),
             cluster: components.cluster.clone(),
             statistics: components.statistics.clone(),
+            client_writes: Arc::new(ClientWrites::new(
+                components.statistics.clients.clone(),
+                components.engine.clone(),
+            )),
             diagnostics: components.diagnostics.clone(),
             statements: components.statements.clone(),
             continuous_queries: components.continuous_queries.clone(),

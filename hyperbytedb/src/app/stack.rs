@@ -66,7 +66,10 @@ where
         // Draining sits above all layers that may respond before the request body has been fully received.
         .layer(DrainLayer::new(body_limits))
         // The log of refused writes sits here, so that it also sees the refusals of the layers below.
-        .layer(LogRefusedWritesLayer::new(gate.engine.clone()))
+        .layer(LogRefusedWritesLayer::new(
+            gate.engine.clone(),
+            routes.client_writes(),
+        ))
         // The only place where errors of the layers below become responses.
         .layer(HandleErrorLayer {
             replaces_v2: config.influxdb2.is_replaced,

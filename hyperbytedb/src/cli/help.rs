@@ -13,6 +13,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
             "serve",
             "config",
             "health",
+            "clients",
             "token",
             "reset-password",
             "compact",
@@ -42,7 +43,8 @@ const GROUPS: [(&str, &[&str]); 6] = [
 ];
 
 /// What has happened, and the command to run then.
-const REMEDIES: [(&str, &str); 7] = [
+const REMEDIES: [(&str, &str); 8] = [
+    ("A client's points do not arrive", "clients"),
     ("I deleted points by mistake", "restore --merge"),
     ("A sensor wrote wrong values", "correct"),
     ("I forgot a password", "reset-password"),

@@ -2,6 +2,7 @@
 
 pub mod backup;
 pub mod cardinality;
+pub mod clients;
 pub mod cluster;
 pub mod compaction;
 pub mod correct;

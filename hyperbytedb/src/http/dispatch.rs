@@ -33,9 +33,10 @@ use super::admin::compaction::{self, CompactionQueue};
 use super::admin::precautions::Precautions;
 use super::admin::takeover::TakeoverNotice;
 use super::admin::{
-    backup, cardinality, cluster, correct, files, iceberg, import, merge, migration, monitoring,
-    repair, session,
+    backup, cardinality, clients, cluster, correct, files, iceberg, import, merge, migration,
+    monitoring, repair, session,
 };
+use super::client_writes::ClientWrites;
 use super::common::compress::compress;
 use super::common::cors;
 use super::common::error::HttpError;
@@ -65,6 +66,7 @@ pub struct RouteBackends {
     /// `None` for a standalone node.
     pub cluster: Option<Arc<Cluster>>,
     pub statistics: Arc<Statistics>,
+    pub client_writes: Arc<ClientWrites>,
     pub diagnostics: Arc<Diagnostics>,
     pub statements: Arc<StatementRecorder>,
     pub continuous_queries: ContinuousQueryList,
@@ -184,6 +186,11 @@ impl Dispatcher {
     pub fn new(backends: RouteBackends) -> Self {
         Self(Arc::new(backends))
     }
+
+    #[must_use]
+    pub fn client_writes(&self) -> Arc<ClientWrites> {
+        self.0.client_writes.clone()
+    }
 }
 
 impl RouteBackends {
@@ -232,6 +239,9 @@ impl RouteBackends {
             response.unwrap_or_else(|error| error.to_response(format))
         };
         request.client.mark(&mut response);
+        self.client_writes
+            .note_handled(route, request, &mut response);
+
         let headers = &request.headers;
         if let Some(origin) = headers.get(ORIGIN) {
             cors::allow_origin(origin.clone(), response.headers_mut());
@@ -337,6 +347,16 @@ impl RouteBackends {
         flux::handle(&self.reads, request, unknown_page, &self.statements).await
     }
 
+    fn list_clients(&self) -> HttpResponse {
+        let is_cluster = self.cluster.is_some();
+        clients::list(
+            &self.client_writes,
+            &self.authenticator,
+            &self.engine,
+            is_cluster,
+        )
+    }
+
     fn list_continuous_queries(&self) -> HttpResponse {
         let list = tokio::task::block_in_place(|| self.continuous_queries.to_json());
         json(StatusCode::OK, &list)
@@ -400,6 +420,7 @@ impl RouteBackends {
             RouteAction::Statements => {
                 monitoring::statements(&request.method, parameters, &self.statements)
             }
+            RouteAction::Clients => Ok(self.list_clients()),
             RouteAction::ContinuousQueries => Ok(self.list_continuous_queries()),
             RouteAction::Storage => Ok(compaction::usage(engine)),
             RouteAction::Compact => Box::pin(self.compactions.handle(engine, request)).await,

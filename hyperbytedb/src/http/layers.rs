@@ -2,7 +2,6 @@
 
 pub mod access;
 pub mod access_log;
-mod challenges;
 pub mod error_response;
 mod flight;
 pub mod origin;

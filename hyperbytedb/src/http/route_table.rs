@@ -61,6 +61,7 @@ pub enum RouteAction {
     Precautions,
     Takeover,
     Statements,
+    Clients,
     ContinuousQueries,
     Storage,
     Compact,

@@ -172,7 +172,9 @@ pub async fn write(
         decoded_memory: None,
     });
 
-    match write.await {
+    let outcome = write.await?;
+    request.receipt = outcome.receipt;
+    match outcome.result {
         Ok(()) => Ok(no_content()),
         Err(WriteError::Lines(lines)) => {
             let details = error_body(&lines, &body);

@@ -8,6 +8,7 @@ mod api_v2;
 mod api_v3;
 mod broken_responses;
 mod chunk_boundaries;
+mod client_list;
 mod clock_changes;
 mod compat;
 mod correction_steps;

@@ -195,11 +195,14 @@ fn check_parameter_names(parameters: &RequestParameters) -> Result<(), HttpError
 
 async fn store(mut service: Authorize<WriteService>, request: WriteRequest) -> WriteResponse {
     let result = match service.ready().await {
-        Ok(service) => service.call(request).await,
+        Ok(service) => service
+            .call(request)
+            .await
+            .and_then(|outcome| outcome.result),
         Err(error) => Err(error),
     };
     match result.map_err(HttpError::from) {
-        Ok(_) => WriteResponse {
+        Ok(()) => WriteResponse {
             status: StatusCode::NO_CONTENT.as_u16(),
             message: String::new(),
             code: FailureCode::Other,

@@ -4,6 +4,7 @@
 //! may succeed later gets 503 with `Retry-After` and a JSON body, because some agents retry forever on any other body.
 
 mod kind;
+mod problem;
 
 use api_v2::{ApiError, ErrorCode};
 use auth::{AuthError, Forbidden};
@@ -28,6 +29,7 @@ use sql::SqlError;
 use storage::{CorrectionError, RepairError, StorageError};
 
 pub use self::kind::ErrorKind;
+pub use self::problem::INACTIVE_TOKEN;
 use super::format::ResponseFormat;
 use super::response::{HttpResponse, respond};
 
@@ -346,6 +348,7 @@ impl HttpError {
         let header = to_line(&line[..line.floor_char_boundary(MAX_ERROR_HEADER_BYTES)]);
         response.extensions_mut().insert(ErrorMessage(line));
         response.extensions_mut().insert(self.kind());
+        response.extensions_mut().insert(self.receipt());
 
         let headers = response.headers_mut();
         if let Ok(value) = HeaderValue::from_bytes(header.as_bytes()) {

@@ -1,11 +1,16 @@
 //! The contents of a request: its body, and its parameters from the URL and from a form body.
 
+use std::net::IpAddr;
+
 use auth::Identity;
 use bytes::Bytes;
-use http_server::layers::{BodyMemory, DecodedMemory, Replicated, RequestId, query_string};
+use http_server::layers::{
+    BodyMemory, ClientAddress, DecodedMemory, Replicated, RequestId, query_string,
+};
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
+use services::clients::Receipt;
 use storage::Engine;
 
 use super::client::ClientKind;
@@ -45,6 +50,10 @@ pub struct HttpRequest {
     pub id: Option<RequestId>,
     /// True if an authenticated peer has already accepted this data.
     pub replicated: bool,
+    /// `None` on the Unix socket.
+    pub address: Option<IpAddr>,
+    /// What has become of the request's points. The handler of a write fills it in.
+    pub receipt: Receipt,
     body: Bytes,
     max_decompressed_bytes: usize,
     /// The memory budget shared by all request bodies.
@@ -67,6 +76,11 @@ impl HttpRequest {
             client: admission.client,
             id: head.extensions.get::<RequestId>().cloned(),
             replicated: head.extensions.get::<Replicated>().is_some(),
+            address: head
+                .extensions
+                .get::<ClientAddress>()
+                .map(|address| address.0),
+            receipt: Receipt::default(),
             method: head.method,
             uri: head.uri,
             headers: head.headers,

@@ -16,13 +16,15 @@ use hyper::{Method, Response, StatusCode};
 use migration_protocol::COPY_USER;
 use proto::peer_auth::{PeerAuth, PeerTrust};
 use replication::{Cluster, Duty};
+use services::clients::Receipt;
 use services::monitor::Statistics;
 use storage::{Engine, Schema};
 
 use super::flight;
+use crate::http::client_writes::Refused;
 use crate::http::common::client::ClientKind;
 use crate::http::common::cors;
-use crate::http::common::error::HttpError;
+use crate::http::common::error::{HttpError, INACTIVE_TOKEN};
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::request::{Admission, RequestParameters};
 use crate::http::common::response::ResponseBody;
@@ -133,7 +135,7 @@ impl HttpGate {
                 HttpError::Auth(AuthError::InactiveToken)
                     if matches!(action(), Some(RouteAction::WriteV2 | RouteAction::DeleteV2)) =>
                 {
-                    let message = format!("{WRITE_REFUSAL}: token is inactive");
+                    let message = format!("{WRITE_REFUSAL}: {INACTIVE_TOKEN}");
                     ApiError::new(ErrorCode::Forbidden, message).into()
                 }
                 other => other,
@@ -271,6 +273,11 @@ impl AuthGate<ResponseBody> for HttpGate {
             let pretty = admission.parameters.get("pretty") == Some("true");
             let mut response = reject(request, &error, pretty);
             admission.client.mark(&mut response);
+            response.extensions_mut().insert(Refused {
+                identity: admission.identity.clone(),
+                receipt: Receipt::default(),
+                is_from_peer: false,
+            });
             count_response(response.status(), &self.statistics);
             response
         })?;

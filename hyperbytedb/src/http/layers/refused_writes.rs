@@ -1,30 +1,30 @@
-//! Counts the writes of clients, and warns in the log of those that are refused. An agent drops its batch after a 4xx,
-//! and its owner then looks there.
+//! Counts the writes of clients, and reports those that are refused in the log and in the list of clients. An agent drops
+//! its batch after a 4xx, and its owner then looks there.
 //!
 //! Anybody can cause such a warning, and a request may hold secrets in any place. So a warning has no text of the
-//! request or of the answer, and takes even the name of the database from the schema.
+//! request or of the answer, and takes even the names of the database and the user from the schema.
 
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::time::Instant;
 
 use daemon::throttle::CauseThrottle;
 use http_server::layers::{ClientAddress, FinishFuture, FinishResponse};
 use hyper::body::Body;
-use hyper::header::AUTHORIZATION;
+use hyper::header::{AUTHORIZATION, HeaderValue, USER_AGENT};
 use hyper::{Method, Request, StatusCode, Uri};
 use metrics::{Counter, counter};
 use parking_lot::Mutex;
+use services::clients::{Problem, Receipt, Sender, SenderLogin};
 use services::monitor::metrics::{CLIENT_WRITES, WriteRefusal};
-use storage::{Engine, Schema};
+use storage::Engine;
 use tower::{Layer, Service};
 
-use super::challenges::OpenChallenges;
+use crate::http::client_writes::{self, ClientWrites, Refused, SenderHead};
 use crate::http::common::error::ErrorKind;
 use crate::http::common::request::RequestParameters;
 use crate::http::common::response::HttpResponse;
-use crate::http::route_table::{self, RouteAction};
+use crate::http::route_table;
 
 /// Wraps services in [`LogRefusedWrites`].
 pub struct LogRefusedWritesLayer(Arc<RefusalLog>);
@@ -39,15 +39,21 @@ pub struct LogRefusedWrites<S> {
 /// A request that waits for its response.
 pub struct PendingRequest {
     /// `None` if it cannot be a client's write.
-    key: Option<RequestKey>,
-    has_authorization: bool,
+    write: Option<PendingWrite>,
     log: Arc<RefusalLog>,
+}
+
+struct PendingWrite {
+    key: RequestKey,
+    has_authorization: bool,
+    forwarded_for: Option<IpAddr>,
+    agent: Option<HeaderValue>,
 }
 
 /// What stays the same when a client repeats a request with its credentials.
 #[derive(Hash)]
 struct RequestKey {
-    /// `None` on the Unix socket, and while nothing needs addresses.
+    /// `None` on the Unix socket.
     address: Option<IpAddr>,
     uri: Uri,
     /// `None` for a body that is sent in chunks.
@@ -70,17 +76,17 @@ struct RefusalLog {
     writes: Counter,
     /// By the status, the kind and the database.
     throttle: Mutex<CauseThrottle<(u16, ErrorKind, Option<String>)>>,
-    challenges: Mutex<OpenChallenges>,
+    clients: Arc<ClientWrites>,
 }
 
 impl LogRefusedWritesLayer {
     #[must_use]
-    pub fn new(engine: Arc<Engine>) -> Self {
+    pub fn new(engine: Arc<Engine>, clients: Arc<ClientWrites>) -> Self {
         Self(Arc::new(RefusalLog {
             engine,
             writes: counter!(CLIENT_WRITES),
             throttle: Mutex::default(),
-            challenges: Mutex::default(),
+            clients,
         }))
     }
 }
@@ -115,18 +121,21 @@ where
         let may_be_write = request.method() == Method::POST
             && !request.body().is_end_stream()
             && !route_table::has_wal_entries(request.headers());
-        let key = may_be_write.then(|| RequestKey::new(&request));
-        let has_authorization = request.headers().contains_key(AUTHORIZATION);
+        let headers = request.headers();
+        let write = may_be_write.then(|| PendingWrite {
+            key: RequestKey::new(&request),
+            has_authorization: headers.contains_key(AUTHORIZATION),
+            forwarded_for: client_writes::forwarded_for(headers),
+            agent: headers.get(USER_AGENT).cloned(),
+        });
 
         // This cannot wait for the response, because the body may take longer than a challenge stays open.
-        if has_authorization && let Some(key) = &key {
-            let failed = self.log.challenges.lock().answer(key, Instant::now());
-            count_failed_challenges(failed);
+        if let Some(write) = write.as_ref().filter(|write| write.has_authorization) {
+            self.log.clients.answer_challenge(&write.key);
         }
 
         let pending = PendingRequest {
-            key,
-            has_authorization,
+            write,
             log: self.log.clone(),
         };
         FinishFuture::new(self.inner.call(request), pending)
@@ -137,93 +146,123 @@ impl<E> FinishResponse<Result<HttpResponse, E>> for PendingRequest {
     type Output = Result<HttpResponse, E>;
 
     fn finish(self, result: Self::Output) -> Self::Output {
-        if let (Some(key), Ok(response)) = (&self.key, &result) {
-            self.log.record(key, self.has_authorization, response);
+        if let (Some(write), Ok(response)) = (&self.write, &result) {
+            self.log.record(write, response);
         }
         result
     }
 }
 
 impl RefusalLog {
-    fn record(&self, key: &RequestKey, has_authorization: bool, response: &HttpResponse) {
-        let uri = &key.uri;
-        let Some(route) = route_table::find(uri.path()) else {
+    fn record(&self, write: &PendingWrite, response: &HttpResponse) {
+        let key = &write.key;
+        let Some(route) = route_table::find(key.uri.path()) else {
             return;
         };
-        // The person who imports a file sees the answer, and a preview is refused whenever it lacks an option.
-        if !route.action.is_write() || route.action == RouteAction::Import {
+        let Some(protocol) = client_writes::protocol(route.action) else {
             return;
-        }
+        };
 
         self.writes.increment(1);
         if response.status().is_success() {
             return;
         }
 
-        let parameters = RequestParameters::from_query_string(uri.query().unwrap_or_default());
-        let database = self
-            .engine
-            .with_schema(|schema| existing_database(schema, route.action, &parameters));
-        let status = response.status().as_u16();
+        let parameters = RequestParameters::from_query_string(key.uri.query().unwrap_or_default());
+        let refused = response.extensions().get::<Refused>();
+        let head = SenderHead {
+            address: key.address,
+            forwarded_for: write.forwarded_for,
+            agent: write.agent.as_ref(),
+            parameters: &parameters,
+        };
+        let sender = head.into_sender(route, protocol, login(refused, response.status()));
         let kind = response
             .extensions()
             .get()
             .copied()
             .unwrap_or(ErrorKind::OTHER);
+        self.warn(&sender, response.status(), kind);
 
-        let has_credentials = has_authorization || parameters.get("p").is_some();
+        let has_credentials = write.has_authorization || parameters.get("p").is_some();
         // Telegraf sends no length, so behind a proxy any healthy agent would pass for the return of a refused one.
         let is_recognizable = key.length.is_some();
         if response.status() == StatusCode::UNAUTHORIZED && !has_credentials && is_recognizable {
-            let failed = self.challenges.lock().add(key, Instant::now());
-            count_failed_challenges(failed);
-        } else if response.status().is_server_error() {
+            self.clients.add_challenge(key, &sender);
+            return;
+        }
+
+        if response.status().is_server_error() {
             WriteRefusal::ServerError.count();
         } else if kind == ErrorKind::UNSUPPORTED_VALUES {
             WriteRefusal::UnsupportedValues.count();
         } else {
             WriteRefusal::ClientError.count();
         }
-
-        let is_due = self
-            .throttle
-            .lock()
-            .is_due((status, kind, database.clone()));
-        if is_due {
-            tracing::warn!(
-                status,
-                kind = kind.0,
-                route = route.path,
-                database = database.as_deref(),
-                "a write was refused, wholly or in part; its client has the details"
-            );
+        if !refused.is_some_and(|refused| refused.is_from_peer) {
+            self.clients
+                .record(&sender, &receipt(refused, response, kind));
         }
     }
-}
 
-fn count_failed_challenges(count: usize) {
-    for _ in 0..count {
-        WriteRefusal::ClientError.count();
+    fn warn(&self, sender: &Sender<'_>, status: StatusCode, kind: ErrorKind) {
+        let now_ns = self.engine.now_ns();
+        let database = self
+            .engine
+            .with_schema(|schema| sender.existing_database(schema, now_ns).map(str::to_string));
+        let status = status.as_u16();
+        if !self
+            .throttle
+            .lock()
+            .is_due((status, kind, database.clone()))
+        {
+            return;
+        }
+
+        let (user, token) = sender.login.for_log();
+        tracing::warn!(
+            status,
+            kind = kind.0,
+            route = &*sender.route,
+            database = database.as_deref(),
+            address = sender.address.map(tracing::field::display),
+            user,
+            token,
+            "a write was refused, wholly or in part; `hyperbytedb clients` has the details"
+        );
     }
 }
 
-/// The database to which the parameters of a write lead, even if its retention policy is missing.
-fn existing_database(
-    schema: &Schema,
-    action: RouteAction,
-    parameters: &RequestParameters,
-) -> Option<String> {
-    let names_bucket = action == RouteAction::WriteV2;
-    let target = parameters.get(if names_bucket { "bucket" } else { "db" })?;
-    let bucket = if names_bucket {
-        schema.bucket(target)
-    } else {
-        schema.resolve_names(target, parameters.get("rp"))
-    };
+fn login(refused: Option<&Refused>, status: StatusCode) -> SenderLogin<'_> {
+    match refused {
+        Some(refused) => (&refused.identity).into(),
+        None if matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
+            SenderLogin::Nobody
+        }
+        None => SenderLogin::Unknown,
+    }
+}
 
-    let database = match bucket {
-        Some(bucket) => bucket.database,
-        None => schema.database(target.split('/').next()?).ok()?,
-    };
-    Some(database.name.clone())
+/// Combines what the handler has found out with what the error says.
+fn receipt(refused: Option<&Refused>, response: &HttpResponse, kind: ErrorKind) -> Receipt {
+    let mut receipt = refused
+        .map(|refused| refused.receipt.clone())
+        .unwrap_or_default();
+    // Healthy senders produce such values too.
+    if kind == ErrorKind::UNSUPPORTED_VALUES {
+        return receipt;
+    }
+
+    match response.extensions().get::<Receipt>() {
+        Some(Receipt {
+            refused_points,
+            problem: Some(problem),
+            ..
+        }) => {
+            receipt.refused_points = receipt.refused_points.max(*refused_points);
+            receipt.add_problem(Problem::clone(problem));
+        }
+        _ => receipt.add_problem(Problem::Other),
+    }
+    receipt
 }

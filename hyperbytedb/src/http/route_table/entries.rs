@@ -428,6 +428,24 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::new("/api/v1/statements", "GET, DELETE", RouteAction::Statements)
     },
     Route {
+        description: "Lists [the clients](client-list.md) that have written to this node since it started.\n\n\
+        | Member | Meaning |\n\
+        |---|---|\n\
+        | `since` | When the node has started. |\n\
+        | `is_cluster` | Whether other nodes have lists of their own. |\n\
+        | `forgotten` | How often a client was removed from the list to make room. |\n\
+        | `clients` | Each has `address`, `forwarded_for`, `user`, `token_id`, `token_description`, `agent`, `route`, \
+        `database`, `policy`, `last_write`, `points`, `refused_requests`, `refused_points` and `problem`. |\n\
+        | `problem` | It is null, or has `time`, `is_recent` (within ten minutes), `kind`, `cause`, `advice` and `command`. |\n\
+        | `tokens` | The `id` and the `last_use` of each token that has been used on this node. |",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/clients""#,
+        ..Route::for_admins(
+            api_types::clients::CLIENTS_PATH,
+            "GET",
+            RouteAction::Clients,
+        )
+    },
+    Route {
         description: "Lists the continuous queries. Each entry shows the query's last run, and the error if that run \
         failed. `last_run` is the time at which the run was due. For a new query, that time can be before `created`, \
         and does not prove that the query has run. `points_written` shows whether it has written anything. A query \

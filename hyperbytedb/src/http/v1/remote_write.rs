@@ -7,6 +7,8 @@
 use auth::Identity;
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Request};
+use points::Precision;
+use services::clients::{Problem, Receipt, find_wrong_times_in};
 use services::prometheus::{RemoteWriteVersion, SkippedData, decode_write};
 use services::write::{Consistency, WriteDestination, WriteError, WriteService};
 use storage::Engine;
@@ -62,6 +64,7 @@ pub async fn handle(
         .transpose()?;
 
     let rows = batch.rows();
+    let wrong_times = find_wrong_times_in(&batch, Precision::Millisecond, engine.now_ns());
     let old_names = parse_forward_param(&request.parameters)?;
     let mut destination = WriteDestination::new(target.database, target.policy, old_names);
     let level = request.parameters.get("consistency").unwrap_or_default();
@@ -69,6 +72,8 @@ pub async fn handle(
     let result = service
         .store_reserved(identity.clone(), destination, batch, reservation)
         .await;
+
+    request.receipt = receipt(rows, wrong_times, &result);
     match version {
         RemoteWriteVersion::V1 => {
             skipped.v1_result(result)?;
@@ -77,6 +82,27 @@ pub async fn handle(
         }
         RemoteWriteVersion::V2 => v2_response(rows, &skipped, result),
     }
+}
+
+/// What has become of the `rows` samples that were passed to the engine.
+fn receipt(rows: usize, wrong_times: Option<Problem>, result: &Result<(), WriteError>) -> Receipt {
+    let (refused_points, causes) = match result {
+        Ok(()) => (0, [].as_slice()),
+        Err(WriteError::Partial {
+            rejected, causes, ..
+        }) => (*rejected, causes.as_slice()),
+        Err(_) => return Receipt::default(),
+    };
+
+    let mut receipt = Receipt {
+        stored_points: rows.saturating_sub(refused_points),
+        refused_points,
+        problem: wrong_times.map(Box::new),
+    };
+    for cause in causes {
+        receipt.add_rejection(cause);
+    }
+    receipt
 }
 
 /// The response to a version 2 write that has passed `rows` samples to the engine.

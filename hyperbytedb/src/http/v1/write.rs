@@ -275,7 +275,7 @@ async fn store(
     };
 
     let service = service.ready().await?;
-    service
+    let outcome = service
         .call(WriteRequest {
             identity,
             migrated,
@@ -290,16 +290,18 @@ async fn store(
             body,
             decoded_memory,
         })
-        .await
-        .map_err(|error| match error {
-            // InfluxDB would have stored the malformed lines that get here, and a 422 blocks its replication queue.
-            WriteError::Partial { kind, .. }
-                if request.client == ClientKind::V2 && kind != PartialKind::Malformed =>
-            {
-                HttpError::PartialV2(error)
-            }
-            other => other.into(),
-        })?;
+        .await?;
+
+    request.receipt = outcome.receipt;
+    outcome.result.map_err(|error| match error {
+        // InfluxDB would have stored the malformed lines that get here, and a 422 blocks its replication queue.
+        WriteError::Partial { kind, .. }
+            if request.client == ClientKind::V2 && kind != PartialKind::Malformed =>
+        {
+            HttpError::PartialV2(error)
+        }
+        other => other.into(),
+    })?;
 
     let mut response = no_content();
     if let Some(feeds) = feeds.and_then(|feeds| feeds.try_into().ok()) {

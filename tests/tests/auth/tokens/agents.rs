@@ -127,7 +127,10 @@ fn log_names_each_kind_of_refused_or_repaired_write_once_and_quotes_nothing() {
     for (.., wanted) in cases {
         let warnings = log
             .lines()
-            .filter(|line| line.contains("WARN") && line.ends_with(wanted));
+            .filter(|line| line.contains("WARN"))
+            .filter(|line| {
+                line.ends_with(wanted) || line.contains(&format!("{wanted} address=127.0.0.1"))
+            });
         assert_eq!(warnings.count(), 1, "{wanted}: {log}");
     }
 }

@@ -15,6 +15,8 @@ mod point;
 mod tests;
 
 use std::hash::{BuildHasher, Hash, Hasher};
+use std::net::IpAddr;
+use std::ops::Range;
 
 use foldhash::quality::RandomState;
 use hashbrown::HashTable;
@@ -48,6 +50,18 @@ pub struct BatchBuilder {
     column_index: HashTable<IndexEntry>,
     points: usize,
     bytes: usize,
+    /// Where the points come from that are being added.
+    sender: Option<IpAddr>,
+    sender_rows: Vec<SenderRows>,
+}
+
+/// Consecutive rows of a batch that have one sender.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SenderRows {
+    pub sender: IpAddr,
+    /// The position of their table in the batch.
+    pub table: usize,
+    pub rows: Range<usize>,
 }
 
 /// A table, or a series or column of a table.
@@ -76,6 +90,17 @@ impl BatchBuilder {
     /// The approximate memory that the points take once they are a batch.
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    /// Notes that the points which are added next come from this address.
+    pub fn set_sender(&mut self, sender: IpAddr) {
+        self.sender = Some(sender);
+    }
+
+    /// Like [`BatchBuilder::take`], and also returns who has sent which rows.
+    pub fn take_with_senders(&mut self) -> (Batch, Vec<SenderRows>) {
+        let sender_rows = std::mem::take(&mut self.sender_rows);
+        (self.take(), sender_rows)
     }
 
     /// Appends a point whose fields are floats. Tags must be sorted by key, and none may be empty. As in line protocol,
@@ -220,8 +245,30 @@ impl BatchBuilder {
         &mut fields[position]
     }
 
+    fn note_sender(&mut self, table: usize, row_count: usize) {
+        let Some(sender) = self.sender else {
+            return;
+        };
+
+        let start = self.tables[table].rows();
+        let rows = start..start + row_count;
+        match self.sender_rows.last_mut() {
+            Some(last) if last.sender == sender && last.table == table => last.rows.end = rows.end,
+            _ => {
+                self.sender_rows.push(SenderRows {
+                    sender,
+                    table,
+                    rows,
+                });
+                self.bytes += size_of::<SenderRows>();
+            }
+        }
+    }
+
     /// Completes rows whose fields are set.
     fn append_rows(&mut self, table: usize, series: impl IntoIterator<Item = u32>, times: &[i64]) {
+        self.note_sender(table, times.len());
+
         let table = &mut self.tables[table];
         table.series_indexes.extend(series);
         table.times.extend_from_slice(times);

@@ -11,9 +11,9 @@ mod line_protocol;
 use std::any::TypeId;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use points::line_protocol::TimeFields;
+use points::line_protocol::{LineError, TimeFields};
 
-pub use builder::{BatchBuilder, PointError};
+pub use builder::{BatchBuilder, PointError, SenderRows};
 pub use line_protocol::LineProtocolParser;
 
 /// The parser of one socket or connection.
@@ -38,6 +38,8 @@ pub struct ParseReport {
     pub time_fields: TimeFields,
     /// The first error of each kind.
     pub errors: Vec<InputError>,
+    /// The first line that is not line protocol.
+    pub line_error: Option<LineError>,
 }
 
 /// The reason why a part of an input did not become a point.

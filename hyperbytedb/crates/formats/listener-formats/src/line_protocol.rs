@@ -27,6 +27,7 @@ impl Parser for LineProtocolParser {
             dropped_points: decoded.dropped.points,
             repaired_lines: decoded.repaired_lines,
             time_fields: decoded.time_fields,
+            line_error: decoded.errors.first().cloned(),
             ..ParseReport::default()
         };
         for error in &decoded.errors {

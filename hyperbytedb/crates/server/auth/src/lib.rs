@@ -28,6 +28,7 @@ mod scope;
 mod sessions;
 mod slots;
 mod token;
+mod token_uses;
 mod users;
 
 pub use authorize::{

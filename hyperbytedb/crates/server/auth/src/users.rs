@@ -1,5 +1,6 @@
 //! Identifies the user of a request by its credentials.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
@@ -14,6 +15,7 @@ use super::equal_logins::EqualLogins;
 use super::rights_cache::RightsCache;
 use super::sessions::Sessions;
 use super::token::find_token;
+use super::token_uses::TokenUses;
 use super::{AuthError, AuthenticatedUser, Credentials, Identity, Login, PasswordChecker, jwt};
 
 /// What the log and a standalone node's `/health` say while authentication is on and no admin exists.
@@ -59,6 +61,7 @@ pub struct Authenticator {
     namesake_logins: EqualLogins,
     sessions: Arc<Sessions>,
     token_rights: RightsCache,
+    token_uses: TokenUses,
     /// True while the server itself is about to create the first admin, so clients must not.
     expects_admin: AtomicBool,
 }
@@ -78,6 +81,7 @@ impl Authenticator {
             namesake_logins: EqualLogins::default(),
             sessions: Arc::default(),
             token_rights: RightsCache::default(),
+            token_uses: TokenUses::default(),
             settings,
             expects_admin: AtomicBool::new(false),
         }
@@ -177,6 +181,12 @@ impl Authenticator {
         }
     }
 
+    /// When each token was last used on this node, by a request or a task, in nanoseconds since 1970.
+    #[must_use]
+    pub fn token_uses(&self) -> BTreeMap<ResourceId, i64> {
+        self.token_uses.list()
+    }
+
     /// The identity of a user by name, for work done later on behalf of that user.
     ///
     /// # Errors
@@ -203,9 +213,15 @@ impl Authenticator {
                 user.ok_or(AuthError::UserNotFound)
             }
             TaskOwner::Token(id) if self.settings.enabled => self.engine.with_schema(|schema| {
-                let token = schema.organization.token(ResourceId(*id));
-                AuthenticatedUser::for_token(token.ok_or(AuthError::UnknownToken)?, schema)
-                    .ok_or(AuthError::InactiveToken)
+                let token = schema
+                    .organization
+                    .token(ResourceId(*id))
+                    .ok_or(AuthError::UnknownToken)?;
+                let user =
+                    AuthenticatedUser::for_token(token, schema).ok_or(AuthError::InactiveToken)?;
+                self.token_uses
+                    .record(token.id, self.engine.now_ns(), &schema.organization);
+                Ok(user)
             }),
             _ => return Ok(Identity::Server),
         };
@@ -350,6 +366,10 @@ impl Authenticator {
             let mut texts = texts.into_iter().flatten();
             let token = texts.find_map(|text| find_token(&schema.organization, text))?;
             let user = self.token_rights.resolve(token, schema);
+            if user.is_some() {
+                self.token_uses
+                    .record(token.id, self.engine.now_ns(), &schema.organization);
+            }
             Some(user.map(Identity::User).ok_or(AuthError::InactiveToken))
         })
     }

@@ -6,12 +6,14 @@
 //! writes are several times cheaper exactly when the listener is behind.
 
 use std::collections::VecDeque;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use daemon::throttle::{CauseThrottle, WarningThrottle};
-use listener_formats::{BatchBuilder, InputErrorKind, Parser};
+use listener_formats::{BatchBuilder, InputErrorKind, Parser, SenderRows};
 use points::Batch;
+use services::clients::Problem;
 use services::monitor::ListenerStatistics;
 use services::write::{REPAIR_WARNING, warn_of_time_fields};
 use storage::Engine;
@@ -19,6 +21,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
 
 use crate::ListenerSettings;
+use crate::senders::Senders;
 use crate::writer::WriteJob;
 
 /// A batch is full once it takes this much memory, even if it has few points.
@@ -38,6 +41,24 @@ struct BatchGroup {
     deadline: Option<Instant>,
 }
 
+/// A group that takes no more points, without the indexes of its builder.
+struct ClosedGroup {
+    batch: Batch,
+    sender_rows: Vec<SenderRows>,
+    full_batches: usize,
+}
+
+impl BatchGroup {
+    fn close(mut self) -> ClosedGroup {
+        let (batch, sender_rows) = self.builder.take_with_senders();
+        ClosedGroup {
+            batch,
+            sender_rows,
+            full_batches: self.full_batches,
+        }
+    }
+}
+
 pub struct Batcher {
     parser: Box<dyn Parser>,
     /// For warnings.
@@ -46,8 +67,8 @@ pub struct Batcher {
     batch_timeout: Duration,
     max_pending_batches: usize,
     open_group: BatchGroup,
-    /// Groups that have reached their maximum size, oldest first, each with its number of batches.
-    closed_groups: VecDeque<(Batch, usize)>,
+    /// Groups that have reached their maximum size, oldest first.
+    closed_groups: VecDeque<ClosedGroup>,
     /// The number of full batches in all groups.
     pending_batches: usize,
     /// The source of the time for points without a timestamp.
@@ -56,6 +77,7 @@ pub struct Batcher {
     /// Has a permit while the writer is idle, which bounds `jobs`.
     idle_writer: Arc<Semaphore>,
     statistics: Arc<ListenerStatistics>,
+    senders: Arc<Senders>,
     rejection_warnings: CauseThrottle<InputErrorKind>,
     repair_warnings: WarningThrottle,
     overflow_warnings: WarningThrottle,
@@ -68,6 +90,7 @@ impl Batcher {
         engine: Arc<Engine>,
         jobs: mpsc::UnboundedSender<WriteJob>,
         statistics: &Arc<ListenerStatistics>,
+        senders: Arc<Senders>,
     ) -> Self {
         Self {
             parser,
@@ -82,6 +105,7 @@ impl Batcher {
             jobs,
             idle_writer: Arc::new(Semaphore::new(1)),
             statistics: statistics.clone(),
+            senders,
             rejection_warnings: CauseThrottle::default(),
             repair_warnings: WarningThrottle::default(),
             overflow_warnings: WarningThrottle::default(),
@@ -94,12 +118,12 @@ impl Batcher {
     }
 
     /// Parses a datagram or whole lines. Invalid input is counted and skipped. Without room, so are the points.
-    pub fn add(&mut self, input: &[u8]) {
+    pub fn add(&mut self, input: &[u8], sender: IpAddr) {
         if !self.has_room() {
-            return self.discard(input);
+            return self.discard(input, sender);
         }
         let mut group = std::mem::take(&mut self.open_group);
-        if self.parse(input, &mut group.builder) > 0 {
+        if self.parse(input, sender, &mut group.builder) > 0 {
             let timeout = self.batch_timeout;
             group
                 .deadline
@@ -116,8 +140,7 @@ impl Batcher {
             self.set_pending_batches(self.pending_batches + 1);
         }
         if bytes >= MAX_WRITE_BYTES {
-            self.closed_groups
-                .push_back((group.builder.take(), group.full_batches));
+            self.closed_groups.push_back(group.close());
         } else {
             self.open_group = group;
         }
@@ -143,13 +166,24 @@ impl Batcher {
 
     async fn write_oldest(&mut self) {
         let permit = self.idle_writer.clone().acquire_owned().await;
-        let (batch, batches) = self.closed_groups.pop_front().unwrap_or_else(|| {
-            let mut group = std::mem::take(&mut self.open_group);
-            (group.builder.take(), group.full_batches)
-        });
-        self.set_pending_batches(self.pending_batches - batches);
+        let ClosedGroup {
+            batch,
+            sender_rows,
+            full_batches,
+        } = self
+            .closed_groups
+            .pop_front()
+            .unwrap_or_else(|| std::mem::take(&mut self.open_group).close());
+        self.set_pending_batches(self.pending_batches - full_batches);
+
         let points = batch.rows() as u64;
-        let sent = permit.map(|permit| self.jobs.send(WriteJob { batch, permit }));
+        let sent = permit.map(|permit| {
+            self.jobs.send(WriteJob {
+                batch,
+                sender_rows,
+                permit,
+            })
+        });
         if !matches!(sent, Ok(Ok(()))) {
             // Only a panic ends the writer early.
             self.statistics.lose_points(points);
@@ -161,8 +195,13 @@ impl Batcher {
         self.statistics.batches_waiting.set(batches as u64);
     }
 
-    fn discard(&mut self, input: &[u8]) {
-        let points = self.parse(input, &mut BatchBuilder::default());
+    fn discard(&mut self, input: &[u8], sender: IpAddr) {
+        let points = self.parse(input, sender, &mut BatchBuilder::default());
+        if points > 0 {
+            self.senders
+                .record_refusal(sender, Problem::ListenerBehind, points as usize);
+        }
+
         let listener = &self.statistics;
         listener.lose_points(points);
         if points > 0 && self.overflow_warnings.is_due() {
@@ -174,10 +213,13 @@ impl Batcher {
     }
 
     /// Returns the number of points added to `builder`.
-    fn parse(&mut self, input: &[u8], builder: &mut BatchBuilder) -> u64 {
+    fn parse(&mut self, input: &[u8], sender: IpAddr, builder: &mut BatchBuilder) -> u64 {
+        builder.set_sender(sender);
         let points_before = builder.points();
         let report = self.parser.parse(input, self.engine.now_ns(), builder);
         let points = (builder.points() - points_before) as u64;
+        self.senders.record_losses(sender, &report);
+
         let listener = &self.statistics;
         let invalid_points = report.dropped_points as u64;
         listener.points_received.add(points + invalid_points);

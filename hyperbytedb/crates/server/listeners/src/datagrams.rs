@@ -30,10 +30,10 @@ pub async fn receive(
             biased;
             _closed = stop.changed() => break,
             () = batcher.write_when_due() => {}
-            received = socket.recv(&mut datagram) => match received {
-                Ok(length) => {
+            received = socket.recv_from(&mut datagram) => match received {
+                Ok((length, sender)) => {
                     listener.bytes_received.add(length as u64);
-                    batcher.add(&datagram[..length]);
+                    batcher.add(&datagram[..length], sender.ip());
                 }
                 Err(error) => {
                     listener.read_failed.add(1);
@@ -60,12 +60,12 @@ async fn drain(socket: UdpSocket, datagram: &mut [u8], batcher: &mut Batcher) ->
     let socket = socket.into_std()?;
     let mut remaining_bytes = SockRef::from(&socket).recv_buffer_size()?;
     while remaining_bytes > 0 {
-        let length = socket.recv(datagram)?;
+        let (length, sender) = socket.recv_from(datagram)?;
         remaining_bytes = remaining_bytes.saturating_sub(length + DATAGRAM_OVERHEAD_BYTES);
         while !batcher.has_room() {
             batcher.write_when_due().await;
         }
-        batcher.add(&datagram[..length]);
+        batcher.add(&datagram[..length], sender.ip());
     }
     Ok(())
 }

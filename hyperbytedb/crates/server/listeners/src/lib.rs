@@ -13,6 +13,7 @@
 mod batcher;
 mod datagrams;
 mod lines;
+mod senders;
 mod tcp;
 mod writer;
 
@@ -23,6 +24,8 @@ use std::time::Duration;
 
 use daemon::sockets::{bind_udp, listen};
 use listener_formats::Parser;
+use points::Precision;
+use services::clients::ClientList;
 use services::monitor::{ListenerProtocol, ListenerStatistics, Statistics};
 use socket2::SockRef;
 use tokio::net::{TcpListener, UdpSocket};
@@ -31,6 +34,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use batcher::Batcher;
+use senders::Senders;
 pub use tcp::TcpLimits;
 use writer::BatchWriter;
 pub use writer::{Destination, WriteBackend};
@@ -46,6 +50,8 @@ pub struct ListenerSettings {
     /// The size of the socket's receive buffer in bytes; 0 = the system's default.
     pub read_buffer_bytes: usize,
     pub destination: Destination,
+    /// The unit in which the parser reads timestamps.
+    pub precision: Precision,
     /// The number of points at which a batch is written.
     pub batch_points: usize,
     /// The longest time that a point waits for its batch to fill.
@@ -65,6 +71,7 @@ pub struct Listener {
     settings: ListenerSettings,
     parser: Box<dyn Parser>,
     statistics: Arc<ListenerStatistics>,
+    clients: Arc<ClientList>,
 }
 
 impl Listener {
@@ -99,6 +106,7 @@ impl Listener {
         tracing::info!("{subject}listening on {transport}://{address} for database {database:?}");
         Ok(Self {
             statistics: statistics.add_listener(settings.protocol, transport, address),
+            clients: statistics.clients.clone(),
             socket,
             settings,
             parser,
@@ -110,15 +118,34 @@ impl Listener {
         let (queue, batches) = mpsc::unbounded_channel();
         let engine = backend.engine.clone();
         let statistics = self.statistics;
-        let batcher = Batcher::new(&self.settings, self.parser, engine, queue, &statistics);
-        let writer = BatchWriter::new(self.settings.destination, backend, statistics.clone());
+        let senders = Arc::new(Senders::new(
+            &self.settings,
+            &statistics,
+            self.clients,
+            engine.clone(),
+        ));
+        let batcher = Batcher::new(
+            &self.settings,
+            self.parser,
+            engine,
+            queue,
+            &statistics,
+            senders.clone(),
+        );
+        let writer = BatchWriter::new(
+            self.settings.destination,
+            backend,
+            statistics.clone(),
+            senders.clone(),
+        );
+
         // A separate task, so that one batch is parsed while another is written.
         let mut tasks = JoinSet::new();
         tasks.spawn(writer.run(batches));
         match self.socket {
             Socket::Udp(socket) => datagrams::receive(socket, batcher, &statistics, stop).await,
             Socket::Tcp(socket, limits) => {
-                tcp::receive(socket, limits, batcher, &statistics, stop).await;
+                tcp::receive(socket, limits, batcher, &statistics, senders, stop).await;
             }
         }
         tasks.join_all().await;

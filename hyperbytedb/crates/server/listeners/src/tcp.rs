@@ -7,6 +7,7 @@ mod connection;
 mod losses;
 
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use daemon::throttle::{SOCKET_ERROR_PAUSE, WarningThrottle};
@@ -15,9 +16,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::{self, JoinError, JoinSet};
 
-use self::connection::{Connection, ConnectionHandle};
+use self::connection::{Connection, ConnectionHandle, ReceivedLines};
 use self::losses::LossLog;
 use crate::batcher::Batcher;
+use crate::senders::Senders;
 
 /// The number of reads that may wait for the batcher, over all connections.
 const MAX_PENDING_READS: usize = 4;
@@ -35,16 +37,21 @@ pub async fn receive(
     limits: TcpLimits,
     mut batcher: Batcher,
     statistics: &Arc<ListenerStatistics>,
+    senders: Arc<Senders>,
     stop: watch::Receiver<()>,
 ) {
-    let (lines, mut received) = mpsc::channel::<Vec<u8>>(MAX_PENDING_READS);
+    let (lines, mut received) = mpsc::channel::<ReceivedLines>(MAX_PENDING_READS);
     let connections = ConnectionSet {
         limits,
         lines,
         statistics: statistics.clone(),
         tasks: JoinSet::new(),
         handles: HashMap::new(),
-        losses: Arc::new(LossLog::new(statistics.clone(), limits.max_line_bytes)),
+        losses: Arc::new(LossLog::new(
+            statistics.clone(),
+            senders,
+            limits.max_line_bytes,
+        )),
         accept_warnings: WarningThrottle::default(),
         eviction_warnings: WarningThrottle::default(),
     };
@@ -54,7 +61,7 @@ pub async fn receive(
                 biased;
                 () = batcher.write_when_due() => {}
                 lines = received.recv(), if batcher.has_room() => match lines {
-                    Some(lines) => batcher.add(&lines),
+                    Some(lines) => batcher.add(&lines.text, lines.sender),
                     None => break,
                 },
             }
@@ -66,7 +73,7 @@ pub async fn receive(
 
 struct ConnectionSet {
     limits: TcpLimits,
-    lines: mpsc::Sender<Vec<u8>>,
+    lines: mpsc::Sender<ReceivedLines>,
     statistics: Arc<ListenerStatistics>,
     tasks: JoinSet<()>,
     /// The connections that have not been told to close.
@@ -84,7 +91,7 @@ impl ConnectionSet {
                 _closed = stop.changed() => break,
                 Some(ended) = self.tasks.join_next_with_id() => self.remove(ended),
                 accepted = socket.accept() => match accepted {
-                    Ok((stream, _)) => self.add(stream).await,
+                    Ok((stream, sender)) => self.add(stream, sender.ip()).await,
                     Err(error) => {
                         self.statistics.read_failed.add(1);
                         if self.accept_warnings.is_due() {
@@ -106,22 +113,22 @@ impl ConnectionSet {
         let Ok(socket) = socket.into_std() else {
             return;
         };
-        let waiting = socket.incoming().map_while(Result::ok);
+        let waiting = std::iter::from_fn(|| socket.accept().ok());
         let waiting: Vec<_> = waiting.take(self.limits.max_connections).collect();
         drop(socket);
-        for stream in waiting {
+        for (stream, sender) in waiting {
             match stream
                 .set_nonblocking(true)
                 .and_then(|()| TcpStream::from_std(stream))
             {
-                Ok(stream) => self.add(stream).await,
+                Ok(stream) => self.add(stream, sender.ip()).await,
                 Err(_) => self.statistics.read_failed.add(1),
             }
             self.handles.clear();
         }
     }
 
-    async fn add(&mut self, stream: TcpStream) {
+    async fn add(&mut self, stream: TcpStream, sender: IpAddr) {
         if self.tasks.len() >= self.limits.max_connections {
             self.close_longest_silent();
             if let Some(ended) = self.tasks.join_next_with_id().await {
@@ -133,6 +140,7 @@ impl ConnectionSet {
         let losses = self.losses.clone();
         let (connection, handle) = Connection::new(
             stream,
+            sender,
             self.limits.max_line_bytes,
             lines,
             statistics,

@@ -7,12 +7,15 @@ use std::time::Duration;
 
 use auth::Identity;
 use daemon::throttle::{CauseThrottle, WarningThrottle};
+use listener_formats::SenderRows;
 use points::Batch;
 use replication::{ReplicationError, SchemaChanger};
 use services::monitor::ListenerStatistics;
 use services::write::{WriteDestination, WriteError, WriteService};
 use storage::{Engine, OldNamePolicy, PolicyChange, RejectionKind, SchemaChange, StorageError};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
+
+use crate::senders::Senders;
 
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The number of attempts for a batch whose database or policy is being changed by someone else.
@@ -39,6 +42,7 @@ pub struct WriteBackend {
 
 pub struct WriteJob {
     pub batch: Batch,
+    pub sender_rows: Vec<SenderRows>,
     /// Released when the writer can take the next job.
     pub permit: OwnedSemaphorePermit,
 }
@@ -93,6 +97,7 @@ pub struct BatchWriter {
     destination: Destination,
     backend: WriteBackend,
     statistics: Arc<ListenerStatistics>,
+    senders: Arc<Senders>,
     retry_warnings: WarningThrottle,
     loss_warnings: CauseThrottle<LossKind>,
 }
@@ -102,21 +107,25 @@ impl BatchWriter {
         destination: Destination,
         backend: WriteBackend,
         statistics: Arc<ListenerStatistics>,
+        senders: Arc<Senders>,
     ) -> Self {
         Self {
             destination,
             backend,
             statistics,
+            senders,
             retry_warnings: WarningThrottle::default(),
             loss_warnings: CauseThrottle::default(),
         }
     }
 
     pub async fn run(mut self, mut jobs: mpsc::UnboundedReceiver<WriteJob>) {
-        while let Some(WriteJob { batch, permit }) = jobs.recv().await {
-            let result = self.store_with_retries(&batch).await;
-            self.record(batch.rows() as u64, result);
-            drop(permit);
+        while let Some(job) = jobs.recv().await {
+            let result = self.store_with_retries(&job.batch).await;
+            self.senders
+                .record_batch(&job.batch, &job.sender_rows, &result);
+            self.record(job.batch.rows() as u64, result);
+            drop(job.permit);
         }
     }
 

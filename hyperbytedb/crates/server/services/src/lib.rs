@@ -3,6 +3,7 @@
 //! two or report on them.
 
 pub mod cardinality;
+pub mod clients;
 pub mod huge_pages;
 pub mod login_names;
 pub mod memory;

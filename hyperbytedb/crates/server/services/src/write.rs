@@ -12,6 +12,6 @@ pub use destination::{WriteDestination, check_current_name};
 pub use error::{PartialKind, WriteError};
 pub use old_names::warn_if_forwarded;
 pub use repairs::REPAIR_WARNING;
-pub use service::{BodyFormat, Consistency, WriteRequest, WriteService};
+pub use service::{BodyFormat, Consistency, WriteOutcome, WriteRequest, WriteService};
 pub use time_fields::warn_of_time_fields;
 pub use v3::{RejectedLines, V3Options};

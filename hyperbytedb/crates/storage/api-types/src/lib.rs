@@ -9,6 +9,7 @@
 
 mod authorizations;
 mod buckets;
+pub mod clients;
 mod organization;
 mod secrets;
 mod streams;

@@ -3,6 +3,7 @@
 pub mod backup;
 pub mod chart;
 pub mod check;
+pub mod clients;
 pub mod cluster;
 pub mod compact;
 pub mod convert;

@@ -1,6 +1,7 @@
 //! Reads the lines of one TCP connection.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,10 +30,16 @@ impl ConnectionHandle {
     }
 }
 
+pub struct ReceivedLines {
+    pub text: Vec<u8>,
+    pub sender: IpAddr,
+}
+
 pub struct Connection {
     stream: TcpStream,
+    sender: IpAddr,
     splitter: LineSplitter,
-    lines: mpsc::Sender<Vec<u8>>,
+    lines: mpsc::Sender<ReceivedLines>,
     last_read: watch::Sender<Instant>,
     bytes_read: usize,
     statistics: Arc<ListenerStatistics>,
@@ -42,14 +49,16 @@ pub struct Connection {
 impl Connection {
     pub fn new(
         stream: TcpStream,
+        sender: IpAddr,
         max_line_bytes: usize,
-        lines: mpsc::Sender<Vec<u8>>,
+        lines: mpsc::Sender<ReceivedLines>,
         statistics: Arc<ListenerStatistics>,
         losses: Arc<LossLog>,
     ) -> (Self, ConnectionHandle) {
         let (last_read, handle) = watch::channel(Instant::now());
         let connection = Self {
             stream,
+            sender,
             splitter: LineSplitter::new(max_line_bytes),
             lines,
             last_read,
@@ -69,11 +78,14 @@ impl Connection {
             tracing::debug!(listener = %statistics, %error, "connection failed");
             false
         });
-        let last_line = self.splitter.finish();
+        let last_line = ReceivedLines {
+            text: self.splitter.finish(),
+            sender: self.sender,
+        };
         // Unless the sender ended the stream, the last line may be cut off in the middle of a number.
-        if !last_line.is_empty() && (!has_ended || self.lines.send(last_line).await.is_err()) {
+        if !last_line.text.is_empty() && (!has_ended || self.lines.send(last_line).await.is_err()) {
             statistics.parse_failed.add(1);
-            self.losses.record(StreamLoss::LineCutOff, 1);
+            self.losses.record(self.sender, StreamLoss::LineCutOff, 1);
         }
         statistics.connections_open.decrement();
     }
@@ -120,7 +132,7 @@ impl Connection {
             Err(error) => return Err(error),
         }
         if self.bytes_read == 0 && input.starts_with(HTTP_POST) {
-            self.losses.record(StreamLoss::HttpRequest, 1);
+            self.losses.record(self.sender, StreamLoss::HttpRequest, 1);
             return Err(io::Error::other("the sender speaks HTTP"));
         }
         self.bytes_read = self.bytes_read.saturating_add(input.len());
@@ -128,9 +140,13 @@ impl Connection {
         self.statistics.bytes_received.add(input.len() as u64);
         let lines = self.splitter.push(&input);
         self.statistics.parse_failed.add(lines.too_long as u64);
-        self.losses.record(StreamLoss::LineTooLong, lines.too_long);
+        self.losses
+            .record(self.sender, StreamLoss::LineTooLong, lines.too_long);
         if !lines.text.is_empty() {
-            permit.send(lines.text);
+            permit.send(ReceivedLines {
+                text: lines.text,
+                sender: self.sender,
+            });
         }
         Ok(false)
     }

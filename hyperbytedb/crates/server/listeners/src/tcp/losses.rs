@@ -1,10 +1,14 @@
 //! Counts and logs the input of TCP connections that never reaches the parser.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use daemon::throttle::CauseThrottle;
 use parking_lot::Mutex;
+use services::clients::{LineFault, Problem};
 use services::monitor::ListenerStatistics;
+
+use crate::senders::Senders;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum StreamLoss {
@@ -16,22 +20,39 @@ pub enum StreamLoss {
 /// Shared by all connections of a listener, so that a sender that reconnects cannot fill the log.
 pub struct LossLog {
     listener: Arc<ListenerStatistics>,
+    senders: Arc<Senders>,
     max_line_bytes: usize,
     throttle: Mutex<CauseThrottle<StreamLoss>>,
 }
 
 impl LossLog {
-    pub fn new(listener: Arc<ListenerStatistics>, max_line_bytes: usize) -> Self {
+    pub fn new(
+        listener: Arc<ListenerStatistics>,
+        senders: Arc<Senders>,
+        max_line_bytes: usize,
+    ) -> Self {
         Self {
             listener,
+            senders,
             max_line_bytes,
             throttle: Mutex::default(),
         }
     }
 
-    pub fn record(&self, loss: StreamLoss, count: usize) {
+    pub fn record(&self, sender: IpAddr, loss: StreamLoss, count: usize) {
+        if count == 0 {
+            return;
+        }
+
         self.listener.losses.add(count as u64);
-        if count == 0 || !self.throttle.lock().is_due(loss) {
+        let problem = match loss {
+            StreamLoss::LineTooLong => Problem::Malformed(LineFault::TooLong),
+            StreamLoss::LineCutOff => Problem::Malformed(LineFault::Form),
+            StreamLoss::HttpRequest => Problem::WrongPort,
+        };
+        self.senders.record_refusal(sender, problem, count);
+
+        if !self.throttle.lock().is_due(loss) {
             return;
         }
 

@@ -11,6 +11,7 @@ use storage::{Engine, EngineStatus};
 use subscriber::SubscriptionStatistics;
 
 use super::listeners::{ListenerProtocol, ListenerStatistics};
+use crate::clients::ClientList;
 
 /// All counters of the process.
 #[derive(Debug, Default)]
@@ -52,6 +53,7 @@ pub struct Statistics {
     pub tasks: TaskStatistics,
     pub subscriptions: Arc<SubscriptionStatistics>,
     pub streams: StreamStatistics,
+    pub clients: Arc<ClientList>,
     listeners: Mutex<Vec<Arc<ListenerStatistics>>>,
 }
 

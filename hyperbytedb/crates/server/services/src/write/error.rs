@@ -7,6 +7,7 @@ use replication::ReplicationError;
 use storage::{DropCause, StorageError};
 
 use super::v3::RejectedLines;
+use crate::clients::{LineFault, Problem};
 
 /// Which kind of rejection the message of a partial write reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,4 +66,31 @@ pub enum WriteError {
     Replication(#[from] ReplicationError),
     #[error("the write was interrupted; its outcome is unknown")]
     Interrupted,
+}
+
+impl WriteError {
+    /// What the list of clients shows for this error, unless the write's receipt knows more.
+    #[must_use]
+    pub fn problem(&self) -> Problem {
+        match self {
+            Self::DatabaseRequired | Self::Storage(StorageError::DatabaseNotFound(_)) => {
+                Problem::UnknownDatabase
+            }
+            Self::Storage(StorageError::PolicyNotFound(_)) => Problem::UnknownPolicy,
+            Self::Storage(StorageError::DiskFull(_)) => Problem::DiskFull,
+            Self::Forbidden(_) => Problem::MissingRight,
+            Self::Precision(_) => Problem::UnknownPrecision,
+            Self::OldName { .. } => Problem::RenamedDatabase,
+            Self::InvalidConsistency => Problem::Parameters,
+            Self::Partial { causes, .. } => causes
+                .first()
+                .map_or(Problem::Malformed(LineFault::TimeKey), Problem::from),
+            Self::Parse { .. } => Problem::BodyFormat,
+            Self::Lines(_) => Problem::Malformed(LineFault::Form),
+            Self::TooManyPoints(_) => Problem::TooManyPoints,
+            Self::BodyMemory(_) | Self::Storage(_) | Self::Replication(_) | Self::Interrupted => {
+                Problem::Unavailable
+            }
+        }
+    }
 }

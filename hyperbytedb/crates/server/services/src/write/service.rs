@@ -27,6 +27,7 @@ use super::old_names::warn_if_forwarded;
 use super::repairs::RepairLog;
 use super::time_fields::warn_of_time_fields;
 use super::v3::{self, V3Options};
+use crate::clients::{LineFault, Problem, Receipt, find_wrong_times_in};
 use crate::monitor::{Statistics, metrics};
 
 /// Bodies of at least this size are decoded on blocking threads, not on those that serve connections.
@@ -58,6 +59,14 @@ pub struct WriteRequest {
     pub decoded_memory: Option<DecodedMemory>,
 }
 
+/// How a write has ended. One that has failed may still have stored points.
+#[derive(Debug)]
+#[must_use]
+pub struct WriteOutcome {
+    pub result: Result<(), WriteError>,
+    pub receipt: Receipt,
+}
+
 /// The format of a body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum BodyFormat {
@@ -75,6 +84,15 @@ pub enum BodyFormat {
     Columns,
     /// Points in MessagePack.
     Rows,
+}
+
+impl WriteRequest {
+    /// Returns false for points that a server has accepted before, whose times are not this client's doing.
+    fn has_new_points(&self) -> bool {
+        self.origin == WriteOrigin::Local
+            && self.migrated.is_none()
+            && self.format != BodyFormat::ExportedLines
+    }
 }
 
 impl Authorizable for WriteRequest {
@@ -361,8 +379,8 @@ impl WriteState {
         &self,
         request: &WriteRequest,
         renames: Option<&MeasurementNames>,
+        now_ns: i64,
     ) -> Result<DecodeResult, WriteError> {
-        let now_ns = self.engine.now_ns();
         let aliases = |name: &str| renames?.forwarded(name, now_ns).map(str::to_string);
         let default_time_ns = request.precision.truncate(now_ns);
         let columnar_options = ColumnarOptions {
@@ -415,7 +433,17 @@ impl WriteState {
         })
     }
 
-    async fn write(&self, request: &mut WriteRequest) -> Result<(), WriteError> {
+    async fn write_with_receipt(&self, request: &mut WriteRequest) -> WriteOutcome {
+        let mut receipt = Receipt::default();
+        let result = self.write(request, &mut receipt).await;
+        WriteOutcome { result, receipt }
+    }
+
+    async fn write(
+        &self,
+        request: &mut WriteRequest,
+        receipt: &mut Receipt,
+    ) -> Result<(), WriteError> {
         self.statistics.write_bytes.add(request.body.len() as u64);
         let database = std::mem::take(&mut request.database);
         let mut destination =
@@ -427,10 +455,17 @@ impl WriteState {
         let renames = self
             .resolve(&request.identity, &mut destination, request.origin)
             .await?;
-        let decode = || self.decode(request, renames.as_ref());
+
+        let now_ns = self.engine.now_ns();
+        let decode = || self.decode(request, renames.as_ref(), now_ns);
         let mut decoded = tracing::debug_span!("decode").in_scope(decode)?;
         if decoded.too_many_points {
             return Err(WriteError::TooManyPoints(self.max_points));
+        }
+        if let Some(error) = decoded.errors.first() {
+            receipt.add_problem(Problem::of_line(error, now_ns));
+        } else if decoded.dropped.points > 0 {
+            receipt.add_problem(Problem::Malformed(LineFault::TimeKey));
         }
         if request.format == BodyFormat::LineProtocolV2 && decoded.fails_in_influxdb {
             return Err(WriteError::Parse {
@@ -451,12 +486,18 @@ impl WriteState {
             .map(|memory| memory.reserve(extra_bytes()))
             .transpose()?;
 
+        let wrong_times = if request.has_new_points() {
+            find_wrong_times_in(&batch, request.precision, now_ns)
+        } else {
+            None
+        };
         let is_altered =
             decoded.repaired_lines > 0 || !decoded.time_fields.measurements().is_empty();
         let altered_database = is_altered.then(|| destination.database.clone());
         let report = self
             .write_to_engine(destination, batch, request.origin, &request.delivered_by)
             .await?;
+        note_stored(receipt, &report, wrong_times);
         if let Some(database) = altered_database
             && report.rows > 0
         {
@@ -475,6 +516,19 @@ impl WriteState {
                 .await?;
         }
         write_result(request.format, &mut decoded, Some(&report))
+    }
+}
+
+fn note_stored(receipt: &mut Receipt, report: &WriteReport, wrong_times: Option<Problem>) {
+    receipt.stored_points = report.rows;
+    if let Some(problem) = wrong_times {
+        receipt.add_problem(problem);
+    }
+
+    if report.rejected.total() > 0 {
+        for cause in report.rejected.causes() {
+            receipt.add_rejection(&cause);
+        }
     }
 }
 
@@ -544,10 +598,10 @@ fn check_dropped(report: &WriteReport, undecoded: usize) -> Result<(), WriteErro
 }
 
 impl Service<WriteRequest> for WriteService {
-    type Response = ();
+    type Response = WriteOutcome;
     type Error = WriteError;
     /// The write continues when its client disconnects.
-    type Future = DetachOnDrop<Result<(), WriteError>>;
+    type Future = DetachOnDrop<Result<WriteOutcome, WriteError>>;
 
     fn poll_ready(&mut self, _context: &mut Context<'_>) -> Poll<Result<(), WriteError>> {
         Poll::Ready(Ok(()))
@@ -566,11 +620,16 @@ impl Service<WriteRequest> for WriteService {
             let result = if bytes >= LARGE_BODY_BYTES {
                 let runtime = Handle::current();
                 let state = state.clone();
-                let write = move || runtime.block_on(state.write(&mut request).instrument(span));
+                let write = move || {
+                    runtime.block_on(state.write_with_receipt(&mut request).instrument(span))
+                };
                 let task = tokio::task::spawn_blocking(write);
-                task.await.unwrap_or(Err(WriteError::Interrupted))
+                task.await.map_err(|_| WriteError::Interrupted)
             } else {
-                state.write(&mut request).instrument(span).await
+                Ok(state
+                    .write_with_receipt(&mut request)
+                    .instrument(span)
+                    .await)
             };
             let write_metrics = state
                 .write_metrics

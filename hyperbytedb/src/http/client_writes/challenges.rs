@@ -11,36 +11,47 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A healthy client needs its entry only for one round trip.
 const MAX_CHALLENGES: usize = 1024;
 
-struct Challenge {
+struct Challenge<T> {
     /// Only a hash, because a URL may be long and hold secrets.
     request_hash: u64,
     sent_at: Instant,
+    /// What is reported if the write fails.
+    write: T,
 }
 
 /// The latest writes that got 401 for having no credentials, and have not returned. The oldest is first.
-#[derive(Default)]
-pub(super) struct OpenChallenges {
-    queue: VecDeque<Challenge>,
+pub(super) struct OpenChallenges<T> {
+    queue: VecDeque<Challenge<T>>,
     hasher: RandomState,
 }
 
-impl OpenChallenges {
-    /// Notes a 401. Returns the number of earlier writes that have failed, because they have expired or no longer fit.
+impl<T> Default for OpenChallenges<T> {
+    fn default() -> Self {
+        Self {
+            queue: VecDeque::new(),
+            hasher: RandomState::new(),
+        }
+    }
+}
+
+impl<T> OpenChallenges<T> {
+    /// Notes a 401. Returns the earlier writes that have failed, because they have expired or no longer fit.
     #[must_use]
-    pub fn add(&mut self, request: &impl Hash, now: Instant) -> usize {
+    pub fn add(&mut self, request: &impl Hash, write: T, now: Instant) -> Vec<T> {
         self.queue.push_back(Challenge {
             request_hash: self.hasher.hash_one(request),
             sent_at: now,
+            write,
         });
         self.remove_failed(now)
     }
 
-    /// Notes a request with credentials, which ends one challenge of an equal request. Returns the number of writes that
-    /// have failed, because they have expired.
+    /// Notes a request with credentials, which ends one challenge of an equal request. Returns the writes that have
+    /// failed, because they have expired.
     #[must_use]
-    pub fn answer(&mut self, request: &impl Hash, now: Instant) -> usize {
+    pub fn answer(&mut self, request: &impl Hash, now: Instant) -> Vec<T> {
         if self.queue.is_empty() {
-            return 0;
+            return Vec::new();
         }
 
         let failed = self.remove_failed(now);
@@ -55,7 +66,8 @@ impl OpenChallenges {
         failed
     }
 
-    fn remove_failed(&mut self, now: Instant) -> usize {
+    #[must_use]
+    pub fn remove_failed(&mut self, now: Instant) -> Vec<T> {
         let expired = self
             .queue
             .iter()
@@ -63,7 +75,10 @@ impl OpenChallenges {
             .count();
         let excess = self.queue.len().saturating_sub(MAX_CHALLENGES);
 
-        self.queue.drain(..expired.max(excess)).count()
+        self.queue
+            .drain(..expired.max(excess))
+            .map(|challenge| challenge.write)
+            .collect()
     }
 }
 
@@ -83,9 +98,9 @@ mod tests {
             let mut challenges = OpenChallenges::default();
             let start = Instant::now();
 
-            let failures = challenges.add(&"a", start)
-                + challenges.answer(&answer, start + delay)
-                + challenges.add(&"c", start + TOO_LATE);
+            let failures = challenges.add(&"a", (), start).len()
+                + challenges.answer(&answer, start + delay).len()
+                + challenges.add(&"c", (), start + TOO_LATE).len();
 
             assert_eq!(failures, expected_failures, "{answer} after {delay:?}");
         }
@@ -96,11 +111,11 @@ mod tests {
         let mut challenges = OpenChallenges::default();
         let start = Instant::now();
         for _ in 0..3 {
-            assert_eq!(challenges.add(&"a", start), 0);
+            assert_eq!(challenges.add(&"a", (), start).len(), 0);
         }
 
-        assert_eq!(challenges.answer(&"a", start), 0);
-        assert_eq!(challenges.answer(&"b", start + TOO_LATE), 2);
+        assert_eq!(challenges.answer(&"a", start).len(), 0);
+        assert_eq!(challenges.answer(&"b", start + TOO_LATE).len(), 2);
     }
 
     #[test]
@@ -109,7 +124,7 @@ mod tests {
         let now = Instant::now();
 
         let failures: usize = (0..MAX_CHALLENGES + 5)
-            .map(|request| challenges.add(&request, now))
+            .map(|request| challenges.add(&request, (), now).len())
             .sum();
 
         assert_eq!((failures, challenges.queue.len()), (5, MAX_CHALLENGES));

@@ -1,0 +1,196 @@
+//! What can be wrong with a write. A problem quotes no line, because a line has the values of its fields.
+
+use points::Precision;
+use points::line_protocol::{LineError, LineErrorKind};
+use storage::{DropCause, RejectionKind, TypeConflict};
+
+use super::sender::{MAX_TEXT_BYTES, shorten};
+use super::times::fitting_precision;
+
+/// Why a line cannot be parsed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LineFault {
+    Form,
+    Value,
+    Timestamp,
+    Encoding,
+    /// A tag, or the only field, is called `time`.
+    TimeKey,
+    TooLong,
+}
+
+/// Why the points of a write were not stored, or not at the times that were meant.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Problem {
+    MissingCredentials,
+    WrongPassword,
+    UnknownToken,
+    InactiveToken,
+    MissingRight,
+    ForeignOrigin,
+    UnknownDatabase,
+    UnknownPolicy,
+    RenamedDatabase,
+    UnknownPrecision,
+    Parameters,
+    BodyFormat,
+    BodyTooLarge,
+    TooManyPoints,
+    RateLimit,
+    Malformed(LineFault),
+    /// The sender speaks HTTP to a listener.
+    WrongPort,
+    /// The queue of a listener is full.
+    ListenerBehind,
+    TypeConflict(TypeConflict),
+    Rejected(RejectionKind),
+    /// The times would be near the present in the unit `fitting`.
+    WrongUnit {
+        given: Precision,
+        fitting: Precision,
+        /// The first measurement with such times; `None` if its name is too long to keep.
+        measurement: Option<String>,
+        /// False if the retention policy has rejected the points.
+        is_stored: bool,
+    },
+    /// The timestamps are too large for their precision.
+    TimeOutOfRange {
+        fitting: Option<Precision>,
+    },
+    TimesAhead {
+        lead_ns: i64,
+    },
+    DiskFull,
+    /// The node is overloaded, or cannot reach its cluster.
+    Unavailable,
+    Other,
+}
+
+impl Problem {
+    pub(super) fn wrong_unit(given: Precision, fitting: Precision, measurement: &str) -> Self {
+        Self::WrongUnit {
+            given,
+            fitting,
+            measurement: (measurement.len() <= MAX_TEXT_BYTES).then(|| measurement.to_string()),
+            is_stored: true,
+        }
+    }
+
+    /// The problem of a line that cannot be parsed.
+    #[must_use]
+    pub fn of_line(error: &LineError, now_ns: i64) -> Self {
+        Self::Malformed(match error.reason {
+            LineErrorKind::TimeOutsideRange | LineErrorKind::TimestampTooLarge(_) => {
+                let timestamp = error.line.split_whitespace().next_back();
+                let fitting = timestamp
+                    .and_then(|text| text.parse().ok())
+                    .and_then(|timestamp| fitting_precision(timestamp, now_ns));
+                return Self::TimeOutOfRange { fitting };
+            }
+            LineErrorKind::BadTimestamp | LineErrorKind::TimestampWithoutDigits => {
+                LineFault::Timestamp
+            }
+            LineErrorKind::MissingFieldValue
+            | LineErrorKind::FieldWithoutValue(_)
+            | LineErrorKind::UnbalancedQuotes
+            | LineErrorKind::InvalidNumber
+            | LineErrorKind::InvalidFloat
+            | LineErrorKind::InvalidBoolean
+            | LineErrorKind::IntegerOutOfRange(_)
+            | LineErrorKind::UnsignedOutOfRange(_) => LineFault::Value,
+            LineErrorKind::InvalidUtf8 => LineFault::Encoding,
+            LineErrorKind::KeyTooLong(_) => LineFault::TooLong,
+            _ => LineFault::Form,
+        })
+    }
+
+    /// Returns true for points that were stored, but whose times look wrong.
+    #[must_use]
+    pub fn is_accepted(&self) -> bool {
+        matches!(
+            self,
+            Self::TimesAhead { .. }
+                | Self::WrongUnit {
+                    is_stored: true,
+                    ..
+                }
+        )
+    }
+
+    /// A wrong unit explains why points have expired, whereas times that are ahead may be a forecast.
+    fn importance(&self) -> u8 {
+        match self {
+            Self::TimesAhead { .. } => 0,
+            Self::WrongUnit { .. } => 2,
+            _ => 1,
+        }
+    }
+}
+
+impl From<&DropCause> for Problem {
+    fn from(cause: &DropCause) -> Self {
+        match &cause.conflict {
+            Some(conflict) => Self::TypeConflict(TypeConflict {
+                measurement: shorten(&conflict.measurement).to_string(),
+                field: shorten(&conflict.field).to_string(),
+                ..*conflict
+            }),
+            None => Self::Rejected(cause.kind),
+        }
+    }
+}
+
+/// What has become of one write.
+#[derive(Debug, Clone, Default)]
+pub struct Receipt {
+    pub stored_points: usize,
+    /// 0 for a request that was refused before its body was read.
+    pub refused_points: usize,
+    /// Boxed, because the future of every write has room for a receipt.
+    pub problem: Option<Box<Problem>>,
+}
+
+impl Receipt {
+    #[must_use]
+    pub fn refusal(problem: Problem, refused_points: usize) -> Self {
+        Self {
+            stored_points: 0,
+            refused_points,
+            problem: Some(Box::new(problem)),
+        }
+    }
+
+    /// Keeps the most important problem, and of equally important ones the first.
+    pub fn add_problem(&mut self, problem: Problem) {
+        let is_more_important = self
+            .problem
+            .as_ref()
+            .is_none_or(|known| problem.importance() > known.importance());
+        if is_more_important {
+            self.problem = Some(Box::new(problem));
+        }
+    }
+
+    /// Adds why the storage engine has rejected points. Wrong times must have been added before.
+    pub fn add_rejection(&mut self, cause: &DropCause) {
+        let is_for_time = matches!(
+            cause.kind,
+            RejectionKind::Expired | RejectionKind::OutsideWriteWindow
+        );
+        if let Some(Problem::WrongUnit { is_stored, .. }) = self.problem.as_deref_mut()
+            && is_for_time
+        {
+            *is_stored = false;
+        }
+
+        self.add_problem(cause.into());
+    }
+
+    pub(super) fn is_refusal(&self) -> bool {
+        self.refused_points > 0
+            || self
+                .problem
+                .as_ref()
+                .is_some_and(|problem| !problem.is_accepted())
+    }
+}
