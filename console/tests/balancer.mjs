@@ -1,6 +1,6 @@
 // Uses the page behind a load balancer that sends each request to the next member: node tests/balancer.mjs URL…
 // The URLs have an administrator, as in http://admin:secret@…, and the cluster has the database `shared`.
-import { equal } from 'node:assert/strict'
+import { deepEqual, equal } from 'node:assert/strict'
 import { button } from './browser/admin.mjs'
 import { go, openBrowser, withPage } from './browser/browser.mjs'
 import { eventually } from './browser/exploring.mjs'
@@ -29,13 +29,13 @@ async function visitTwoPages(page) {
 
 async function test(page) {
   await signIn(page, members[0])
-  const afterVisit = async () => {
-    await visitTwoPages(page)
-    return statusesOf(await storedKeys(page))
-  }
-  await eventually(afterVisit, [200, 200, 200], 'each member has a session')
-
+  deepEqual(await statusesOf(await storedKeys(page)), [200, 200, 200])
   await page.reload()
+  await visitTwoPages(page)
+
+  // A member that has restarted knows no session, and the page has no password any more.
+  const headers = { Authorization: `Session ${(await storedKeys(page)).join(',')}` }
+  equal((await fetch(`${members[0].url}/api/v2/signout`, { method: 'POST', headers })).status, 204)
   await visitTwoPages(page)
 
   const keys = await storedKeys(page)

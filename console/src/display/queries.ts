@@ -32,6 +32,15 @@ export function withinLimit<T>(
   })
 }
 
+/** The node's refusals do not know that the rights come from a link. */
+function withAdvice(answer: Answer): Answer {
+  const message = answer.error?.message ?? ''
+  if (!/not authorized|insufficient permissions|that you may read it/.test(message)) return answer
+
+  const advice = 'If this display may not read the database, make a new link for which it is ticked.'
+  return { ...answer, error: new Error(`${advice} The node says: ${message}`) }
+}
+
 export class DisplayQueries {
   readonly queue = new QueryQueue((request, signal) => this.run(request, signal))
   /** When the last refresh began that has reached the node with all its queries. */
@@ -44,7 +53,7 @@ export class DisplayQueries {
     )
 
     if (hasStatus(answer.error, 0) || hasStatus(answer.error, 503)) this.missCount++
-    return answer
+    return withAdvice(answer)
   }
 
   async refresh(): Promise<void> {

@@ -4,10 +4,12 @@ import { type StoredSession, storeSession } from './stored-session'
 
 /** The sessions that are kept, which is enough for the members behind a load balancer. The node tries no more. */
 const KEYS_MAX = 12
-/** A request may wait this long for a session, which it does not need itself. */
+/** A request may wait this long for sessions, which it does not need itself. */
 const SIGN_IN_LIMIT_MS = 5000
-/** A load balancer may send a request to any member, so ending a session can take several. */
-const SIGN_OUTS_PER_KEY = 4
+/** A load balancer may send a request to any member. After this many requests, each has probably had one. */
+const BALANCER_TRIES = 6
+/** A member of an older release opens no session for the console, however often it is asked. */
+const PAUSE_AFTER_NO_SESSION_MS = 60_000
 
 function basic(user: string, password: string): string {
   const bytes = new TextEncoder().encode(`${user}:${password}`)
@@ -23,6 +25,7 @@ export class Account implements StoredSession {
   /** False for a token, for example, and once the user has left. */
   private opensSessions = true
   private opening?: Promise<void>
+  private pausedUntil = 0
 
   constructor(
     { user, keys, stays }: StoredSession,
@@ -41,35 +44,59 @@ export class Account implements StoredSession {
   /** Falls back on the password if the node knows none of the sessions, because it has restarted or is another member. */
   async send(path: string, call: Call): Promise<Response> {
     const { user, password, keys } = this
-    if (password === undefined) return send(path, call, sessionHeader(keys))
+    if (password === undefined) return this.sendWithSessions(path, call)
 
     const resumed = keys.length > 0 ? await send(path, call, sessionHeader(keys)) : undefined
     if (resumed && resumed.status !== 401) return resumed
 
     const response = await send(path, call, basic(user, password))
-    if (response.ok && this.opensSessions && this.keys === keys) {
-      this.opening ??= this.openSession(password).finally(() => (this.opening = undefined))
+    if (response.ok && this.opensSessions && this.keys === keys && performance.now() >= this.pausedUntil) {
+      this.opening ??= this.openSessions(password).finally(() => (this.opening = undefined))
       await this.opening
     }
     return response
   }
 
-  private async openSession(password: string): Promise<void> {
-    try {
-      const call: Call = { method: 'POST', signal: AbortSignal.timeout(SIGN_IN_LIMIT_MS) }
-      const response = await send('api/v2/signin', call, basic(this.user, password))
-      if (response.status >= 500) return
-      if (response.status !== 200) {
-        this.opensSessions = false
-        return
-      }
-
-      const { session } = await response.json()
-      this.keys = [session, ...this.keys].slice(0, KEYS_MAX)
-      if (this.opensSessions) storeSession(this)
-    } catch {
-      // The password goes on working, and the next request tries again.
+  /** A refused request has changed nothing, and its repetition may reach a member that has one of the sessions. */
+  private async sendWithSessions(path: string, call: Call): Promise<Response> {
+    for (let attempt = 1; ; attempt++) {
+      const response = await send(path, call, sessionHeader(this.keys))
+      if (response.status !== 401 || attempt === BALANCER_TRIES) return response
+      void response.body?.cancel()
     }
+  }
+
+  /** Signs in until several answers in a row have brought no new session. */
+  private async openSessions(password: string): Promise<void> {
+    const before = this.keys
+    const signal = AbortSignal.timeout(SIGN_IN_LIMIT_MS)
+
+    try {
+      let triesLeft = BALANCER_TRIES
+      for (let count = 0; triesLeft > 0 && count < BALANCER_TRIES * KEYS_MAX && this.opensSessions; count++) {
+        triesLeft = (await this.openSession(password, signal)) ? BALANCER_TRIES : triesLeft - 1
+      }
+    } catch {
+      // The password goes on working, and a later request tries again.
+    }
+
+    if (this.keys === before) this.pausedUntil = performance.now() + PAUSE_AFTER_NO_SESSION_MS
+  }
+
+  /** Returns whether the node has opened a new one. */
+  private async openSession(password: string, signal: AbortSignal): Promise<boolean> {
+    const call: Call = { method: 'POST', body: this.keys.join(','), signal }
+    const response = await send('api/v2/signin', call, basic(this.user, password))
+    if (response.status === 401) this.opensSessions = false
+    if (response.status !== 200) return false
+
+    const { session } = await response.json()
+    if (session === null) this.opensSessions = false
+    if (session === null || this.keys.includes(session)) return false
+
+    this.keys = [session, ...this.keys].slice(0, KEYS_MAX)
+    if (this.opensSessions) storeSession(this)
+    return true
   }
 
   /** Keeps a request that is still under way from storing a session. */
@@ -82,7 +109,7 @@ export class Account implements StoredSession {
     await this.opening
 
     let openCount = this.keys.length
-    for (let attempt = 0; attempt < SIGN_OUTS_PER_KEY * this.keys.length && openCount > 0; attempt++) {
+    for (let attempt = 0; attempt < BALANCER_TRIES * this.keys.length && openCount > 0; attempt++) {
       const response = await send('api/v2/signout', { method: 'POST' }, sessionHeader(this.keys)).catch(() => undefined)
       if (response?.ok) openCount--
     }

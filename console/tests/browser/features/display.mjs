@@ -9,6 +9,8 @@ import { HOSTILE } from '../node.mjs'
 
 const CELLS = ['flux', 'influxql', 'sql']
 
+const FIXED_RANGE = '1000000-2000000'
+
 const typed = (language, query) => ({
   kind: 'Single_Stat',
   name: language,
@@ -23,7 +25,7 @@ async function storeDashboard(node) {
     cellWith('Xy', 'chart', reading('m'), { width: 12, height: 4 }),
   ])
   const variables = [{ name: 'room', type: 'constant', values: ['attic', 'hall'] }]
-  return call(node, 'POST', '', { name: HOSTILE, charts, variables })
+  return call(node, 'POST', '', { name: HOSTILE, charts, variables, opensWith: { range: FIXED_RANGE } })
 }
 
 async function createLink(page, node, id) {
@@ -53,13 +55,33 @@ async function followsTheNode(display, node, dashboard) {
   await call(node, 'PUT', `/${dashboard.id}`, { revision: dashboard.revision, name: 'Renamed' })
   await display.getByRole('heading', { name: 'Renamed' }).waitFor()
 
+  // Some proxies answer like this while they cannot find the node.
+  await display.route('**/api/v2/dashboards/*', (route) => route.fulfill({ status: 404, body: '404 page not found' }))
+  await display.getByText('These values are old').waitFor()
+  await display.unrouteAll()
+
   await display.route('**/*', (route) => route.abort())
+  await cellOf(display, 'flux').getByText('Old result').waitFor()
   await display.getByText('These values are old').waitFor()
   await showsValue(display, '42')
   await write(node, ['m,room=hall v=43'])
   await display.unroute('**/*')
   await showsValue(display, '43')
   await display.getByText('These values are old').waitFor({ state: 'detached' })
+}
+
+async function survivesBrokenLinks(display, url) {
+  const kept = display.url()
+
+  await display.goto(kept.replace('=hall', '=cellar'))
+  await cellOf(display, 'influxql').getByText('has no value “cellar”').waitFor()
+  if (url.includes('token=')) {
+    await display.goto(url.slice(0, -10))
+    await display.getByText('is not valid on this node').waitFor()
+  }
+
+  await display.goto(kept)
+  await showsValue(display, '41')
 }
 
 async function endsWithItsToken(page, display) {
@@ -86,6 +108,7 @@ export const display_keeps_itself_current_until_its_token_is_revoked = (browser,
     const grid = await beside.locator('.cell').last().boundingBox()
     ok(Math.abs(grid.y + grid.height - beside.viewportSize().height) < 20, 'the cells fill the screen')
     await assertAccessible(beside, 'display')
+    await survivesBrokenLinks(beside, url)
     await page.reload()
     await button(page, 'Rename…').waitFor()
 

@@ -66,12 +66,12 @@ pub fn require_user(identity: &Identity) -> Result<(), HttpError> {
 /// When the request has no correct password in its headers.
 pub async fn sign_in(
     authenticator: &Authenticator,
-    request: &HttpRequest,
+    request: &mut HttpRequest,
 ) -> Result<HttpResponse, HttpError> {
     require_user(&request.identity)?;
     let credentials = Credentials::from_headers(&request.headers).ok_or(AuthError::Missing)?;
     if request.headers.contains_key(CONSOLE_HEADER) {
-        return sign_in_console(authenticator, &credentials, &request.identity).await;
+        return sign_in_console(authenticator, &credentials, request).await;
     }
 
     let key = match authenticator.sign_in(&credentials).await {
@@ -82,20 +82,29 @@ pub async fn sign_in(
     Ok(with_cookie(&key, ""))
 }
 
-/// Gives the console the key of a session, and no cookie. If a session would have other rights than the credentials, as
-/// for a token or a password that a user shares with a 1.x account, the console gets none and goes on sending them.
+/// Gives the console the key of a session, and no cookie. The body lists the keys that it has. If one is of this node,
+/// it gets that again, and so can tell when it has reached all members behind a load balancer.
+///
+/// If a session would have other rights than the credentials, as for a token or a password that a user shares with a 1.x
+/// account, the key is null, and the console goes on sending the credentials.
 async fn sign_in_console(
     authenticator: &Authenticator,
     credentials: &Credentials,
-    identity: &Identity,
+    request: &mut HttpRequest,
 ) -> Result<HttpResponse, HttpError> {
-    match credentials {
+    let body = request.take_body();
+    let identity = &request.identity;
+
+    let key = match credentials {
         Credentials::Password { user, .. } if identity.equals_session_of(user) => {
-            let key = authenticator.sign_in(credentials).await?;
-            Ok(json(StatusCode::OK, &json!({ "session": key })))
+            match authenticator.find_session(&String::from_utf8_lossy(&body), identity) {
+                Some(key) => Some(key.to_string()),
+                None => Some(authenticator.sign_in(credentials).await?),
+            }
         }
-        _ => Ok(no_content()),
-    }
+        _ => None,
+    };
+    Ok(json(StatusCode::OK, &json!({ "session": key })))
 }
 
 /// `POST /api/v2/signout`.

@@ -131,8 +131,8 @@ fn console_gets_no_session_for_a_token_or_for_another_session() {
     for token in [OPERATOR, &format!("root:{OPERATOR}")] {
         let reply = sign_in(&node, token);
         assert_eq!(
-            (reply.status, reply.header("Set-Cookie")),
-            (204, ""),
+            (reply.json(), reply.header("Set-Cookie")),
+            (json!({ "session": null }), ""),
             "{token}"
         );
     }

@@ -11,8 +11,8 @@ use super::AuthError;
 /// The cookie that holds the key of a session, as InfluxDB names it.
 pub const SESSION_COOKIE: &str = "influxdb-oss-session";
 
-/// The most keys that are read from the header of a request. Each costs a hash.
-const MAX_HEADER_SESSIONS: usize = 12;
+/// The most keys that are read from one request. Each costs a hash.
+const MAX_LISTED_SESSIONS: usize = 12;
 
 /// The credentials of a request.
 #[derive(Clone, PartialEq, Eq)]
@@ -77,7 +77,11 @@ pub fn header_session_keys(headers: &HeaderMap) -> Option<impl Iterator<Item = &
     let (scheme, keys) = authorization(headers)?.split_once(' ')?;
     scheme
         .eq_ignore_ascii_case("session")
-        .then(|| keys.split(',').take(MAX_HEADER_SESSIONS))
+        .then(|| split_session_keys(keys))
+}
+
+pub(crate) fn split_session_keys(keys: &str) -> impl Iterator<Item = &str> {
+    keys.split(',').take(MAX_LISTED_SESSIONS)
 }
 
 /// The key in the cookie of a session.

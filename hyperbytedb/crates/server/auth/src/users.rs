@@ -10,7 +10,7 @@ use hyper::header::ORIGIN;
 use hyper::http::request::Parts;
 use storage::{Engine, ResourceId, TaskOwner};
 
-use super::credentials::{header_session_keys, header_token, session_key};
+use super::credentials::{header_session_keys, header_token, session_key, split_session_keys};
 use super::equal_logins::EqualLogins;
 use super::rights_cache::RightsCache;
 use super::sessions::Sessions;
@@ -161,6 +161,15 @@ impl Authenticator {
         let (hash, user) = self.log_in(user, password).await?;
         let sessions = &self.sessions;
         Ok(sessions.open(&user.name, user.created, hash, Instant::now()))
+    }
+
+    /// Finds the key of an open session of `user` among keys that commas separate.
+    #[must_use]
+    pub fn find_session<'a>(&self, keys: &'a str, user: &Identity) -> Option<&'a str> {
+        split_session_keys(keys).find(|key| {
+            self.resume_session(key, Login::Password)
+                .is_some_and(|identity| identity.is_same_user(user))
+        })
     }
 
     /// Ends the sessions in the header `Authorization` of a request, or else that of its cookie.
