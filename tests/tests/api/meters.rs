@@ -190,3 +190,32 @@ fn earlier_points_and_rows_are_read_from_evicted_files() {
         .to_string();
     assert!(plan.contains("result: 1 rows in 1 series"), "{plan}");
 }
+
+#[test]
+fn increase_warns_only_of_a_fill_that_invents_use() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db");
+    write(client, &[("m v=100", 1), ("m v=110", 2), ("m v=160", 6)]);
+
+    for (function, fill, warns) in [
+        ("increase", "previous", true),
+        ("2 * increase", "linear", true),
+        ("increase", "0", false),
+        ("increase", "hold, 7d", false),
+        ("last", "previous", false),
+    ] {
+        let hourly = format!(
+            "SELECT {function}(v) AS used FROM m WHERE {ON_MONDAY} GROUP BY time(1h) fill({fill})"
+        );
+        for statement in [format!("SELECT sum(used) FROM ({hourly})"), hourly] {
+            let response = client.query("db", &statement).to_string();
+            assert_eq!(
+                response.contains("use fill(0), or fill(hold, "),
+                warns,
+                "{statement}"
+            );
+        }
+    }
+}

@@ -153,6 +153,14 @@ export const errors_are_marked_in_the_editor = (browser, node) => {
   return withExplorer(browser, node, () => write(node, hourly('m')), test)
 }
 
+export const the_warning_of_a_fill_that_invents_use_is_shown = (browser, node) => {
+  const test = async (page) => {
+    await run(page, 'SELECT increase(v) FROM m WHERE time > now() - 1d GROUP BY time(1h) fill(previous)')
+    await page.getByText('increase() with fill(previous) invents use').waitFor()
+  }
+  return withExplorer(browser, node, () => write(node, hourly('m')), test)
+}
+
 export const typed_text_survives_other_pages_and_clicks_in_the_tree = (browser, node) => {
   const test = async (page) => {
     await run(page, 'SELECT v FROM m')
