@@ -2,9 +2,11 @@
 
 mod earlier_files;
 mod files;
+mod messages;
 mod model;
 mod refusals;
 mod roll_ups;
+mod time_moves;
 mod typing;
 
 use std::collections::BTreeMap;

@@ -269,10 +269,9 @@ fn refused_delete_by_field_advises_no_wider_delete() {
 
     let message = assert_failure(&mut script(&sandbox, &node, delete), 1, "by field");
 
-    assert!(
-        message.trim_end().ends_with("is not supported"),
-        "{message}"
-    );
+    let (_, advice) = message.split_once("is not supported").unwrap();
+    assert!(advice.contains("`hyperbytedb correct`"), "{message}");
+    assert!(!advice.to_lowercase().contains("delete"), "{message}");
 }
 
 #[test]

@@ -233,7 +233,8 @@ fn build_statement(
                 }
             }
             Condition::Equal { key, .. } if key == FIELD_KEY && rules == DeleteRules::V2 => {
-                let message = "delete by field is not supported";
+                let message = "delete by field is not supported; to remove the values of a field, give `hyperbytedb correct` \
+                    a statement such as UPDATE measurement SET field = NULL WHERE …";
                 return Err(ApiError::new(ErrorCode::NotImplemented, message).into());
             }
             Condition::Equal { key, value, is_tag } => {

@@ -1,6 +1,6 @@
 //! Random corrections, interruptions and undos, compared with a model that knows nothing of steps or passes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -9,9 +9,8 @@ use process_tests::random::{self, SeededRng};
 use process_tests::tools;
 
 use super::{Home, Values, execute};
-use crate::influx::assert_failure;
 
-const ROUNDS: usize = 20;
+const ROUNDS: usize = 32;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Row {
@@ -50,7 +49,7 @@ const CONDITIONS: [Condition; 7] = [
     }),
 ];
 
-const UPDATES: [Update; 9] = [
+const UPDATES: [Update; 16] = [
     ("", |row| {
         row.fields.clear();
         Some(())
@@ -90,6 +89,37 @@ const UPDATES: [Update; 9] = [
         row.fields.remove("w");
         Some(())
     }),
+    ("time = time + 1ns", |row| {
+        row.time += 1;
+        Some(())
+    }),
+    ("time = time - 2ns, v = v + 1", |row| {
+        row.time -= 2;
+        *row.fields.get_mut("v")? += 1;
+        Some(())
+    }),
+    ("time = time + 3ns", |row| {
+        row.time += 3;
+        Some(())
+    }),
+    ("time = time * 1000", |row| {
+        row.time *= 1000;
+        Some(())
+    }),
+    ("time = time / 1000", |row| {
+        row.time /= 1000;
+        Some(())
+    }),
+    ("time = time + 1ns, a = 'y'", |row| {
+        row.time += 1;
+        row.tags.insert("a", "y");
+        Some(())
+    }),
+    ("time = time + 1ns, c::tag = 'z'", |row| {
+        row.time += 1;
+        row.tags.insert("c", "z");
+        Some(())
+    }),
 ];
 
 fn series_key(row: &Row) -> String {
@@ -113,11 +143,14 @@ fn values_of(row: &Row) -> Values {
 
 /// Sorted rows. Both measurements have all keys, because the command refuses names that it does not know.
 fn random_rows(rng: &mut SeededRng) -> Vec<Row> {
+    // These times let a move meet points that move too, points that stay, or none.
+    let times = [[1, 2, 3], [1, 3, 5], [1, 1000, 2000]][rng.below(3)];
+
     let mut rows = Vec::new();
     for measurement in ["m", "n"] {
         for a in ["", "x", "y"] {
             for b in ["", "x", "y"] {
-                for time in 1..=3 {
+                for time in times {
                     let is_full = time == 1 && a == "x" && b == "y";
                     let mut fields = BTreeMap::new();
                     for name in ["v", "w"] {
@@ -145,35 +178,66 @@ fn random_rows(rng: &mut SeededRng) -> Vec<Row> {
     rows
 }
 
-/// The values after the statement; `None` if it is refused for a conflict.
+/// The values after the statement, or words of each message with which it may be refused.
 fn expected(
     rows: &[Row],
     (_, is_selected): Condition,
     (_, update): Update,
     on_conflict: &str,
-) -> Option<Values> {
+) -> Result<Values, Vec<&'static str>> {
     let mut values = Values::new();
-    let mut moved = Vec::new();
+    let mut moves = Vec::new();
     for row in rows {
         let mut result = row.clone();
         if !is_selected(row) || update(&mut result).is_none() {
             values.extend(values_of(row));
-        } else if series_key(&result) == series_key(row) {
+        } else if place(&result) == place(row) {
             values.extend(values_of(&result));
         } else {
-            moved.extend(values_of(&result));
+            moves.push((row, result));
         }
     }
 
-    for (key, content) in moved {
+    let mut refusals = refusals_of_times(&moves);
+    for (key, content) in moves.iter().flat_map(|(_, result)| values_of(result)) {
         let present = values.entry(key).or_insert(content.clone());
         match on_conflict {
             "overwrite" => *present = content,
-            "" if *present != content => return None,
+            "" if *present != content => refusals.push("--on-conflict"),
             _ => {}
         }
     }
-    Some(values)
+
+    if refusals.is_empty() {
+        Ok(values)
+    } else {
+        Err(refusals)
+    }
+}
+
+fn place(row: &Row) -> (String, i64) {
+    (series_key(row), row.time)
+}
+
+/// `moves` has each row that moves, and what becomes of it.
+fn refusals_of_times(moves: &[(&Row, Row)]) -> Vec<&'static str> {
+    let leaving_their_time: BTreeSet<(String, i64)> = moves
+        .iter()
+        .filter(|(row, result)| row.time != result.time)
+        .map(|(row, _)| place(row))
+        .collect();
+
+    let mut refusals = Vec::new();
+    let mut new_times = BTreeSet::new();
+    for (row, result) in moves {
+        if leaving_their_time.contains(&place(result)) {
+            refusals.push("it moves too");
+        }
+        if !new_times.insert((series_key(row), result.time)) {
+            refusals.push("the same time");
+        }
+    }
+    refusals
 }
 
 /// Lets a number of steps pass, and refuses the others. It also has every step split, so that there are many.
@@ -219,9 +283,18 @@ fn run_round(home: &Home, interrupter: &Interrupter, rng: &mut SeededRng, file: 
     }
     eprintln!("{statement} {flags:?}");
 
-    let Some(after) = expected(&rows, condition, update, on_conflict) else {
-        assert_failure(&mut home.correct(&statement, &flags), 1, "--on-conflict");
-        return assert_eq!(home.values(), before);
+    let after = match expected(&rows, condition, update, on_conflict) {
+        Ok(after) => after,
+        Err(refusals) => {
+            let output = home.correct(&statement, &flags).output().unwrap();
+            let message = String::from_utf8_lossy(&output.stderr);
+            assert_eq!(output.status.code(), Some(1), "{message}");
+            assert!(
+                refusals.iter().any(|words| message.contains(words)),
+                "{refusals:?}: {message}"
+            );
+            return assert_eq!(home.values(), before);
+        }
     };
 
     let mut is_finished = interrupter.run(

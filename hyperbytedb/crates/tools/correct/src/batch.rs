@@ -11,14 +11,17 @@ use crate::codec::{Decoder, Encoder, Numbering};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Value {
     pub series: Rc<Series>,
+    /// That of its change, unless a point moves in time.
+    pub time: i64,
     pub field: Rc<str>,
     pub old: Option<Content>,
     pub new: Option<Content>,
 }
 
-/// The values of one time that change together or not at all.
+/// Values that change together or not at all.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
+    /// The time of its first selected point.
     pub time: i64,
     /// How many selected points it corrects.
     pub points: u64,
@@ -90,7 +93,7 @@ impl Change {
 /// are unchanged, and a removal requires that their replacements exist.
 pub fn build_step<'a>(changes: impl Iterator<Item = &'a Change>, pass: Pass) -> Step {
     let mut series = Numbering::default();
-    let mut convert = |time: i64, value: &Value| {
+    let mut convert = |value: &Value| {
         let (old, new) = match (pass, &value.new) {
             (Pass::Write, None) => (&value.old, &value.old),
             (Pass::Remove, Some(_)) => (&value.new, &value.new),
@@ -98,7 +101,7 @@ pub fn build_step<'a>(changes: impl Iterator<Item = &'a Change>, pass: Pass) -> 
         };
         ValueChange {
             series: series.index(&value.series),
-            time: Time(time),
+            time: Time(value.time),
             field: value.field.to_string(),
             old: old.clone(),
             new: new.clone(),
@@ -106,13 +109,7 @@ pub fn build_step<'a>(changes: impl Iterator<Item = &'a Change>, pass: Pass) -> 
     };
 
     let changes = changes
-        .map(|change| {
-            change
-                .values
-                .iter()
-                .map(|value| convert(change.time, value))
-                .collect()
-        })
+        .map(|change| change.values.iter().map(&mut convert).collect())
         .collect();
     Step {
         series: series.items.iter().map(|one| Series::clone(one)).collect(),
@@ -123,6 +120,13 @@ pub fn build_step<'a>(changes: impl Iterator<Item = &'a Change>, pass: Pass) -> 
 impl Batch {
     pub fn values(&self) -> impl Iterator<Item = &Value> {
         self.changes.iter().flat_map(|change| &change.values)
+    }
+
+    /// Returns true if the values of a change have different times. Only a file of format 2 can have such a batch.
+    pub fn moves_in_time(&self) -> bool {
+        self.changes
+            .iter()
+            .any(|change| change.values.iter().any(|value| value.time != change.time))
     }
 
     pub fn encode(&self) -> Vec<u8> {
@@ -139,6 +143,12 @@ impl Batch {
                 changes.count(fields.index(&value.field));
                 changes.content(value.old.as_ref());
                 changes.content(value.new.as_ref());
+            }
+        }
+
+        if self.moves_in_time() {
+            for value in self.values() {
+                changes.time(value.time);
             }
         }
 
@@ -179,21 +189,29 @@ impl Batch {
         })?;
         let fields = input.list(|input| input.text().map(Rc::<str>::from))?;
 
-        let value = |input: &mut Decoder| {
+        let value = |input: &mut Decoder, time: i64| {
             Some(Value {
+                time,
                 series: series.get(input.count()?)?.clone(),
                 field: fields.get(input.count()?)?.clone(),
                 old: input.content()?,
                 new: input.content()?,
             })
         };
-        let changes = input.list(|input| {
+        let mut changes = input.list(|input| {
+            let time = input.time()?;
             Some(Change {
-                time: input.time()?,
+                time,
                 points: input.number()?,
-                values: input.list(value)?,
+                values: input.list(|input| value(input, time))?,
             })
         })?;
+
+        if !input.is_at_end() {
+            for value in changes.iter_mut().flat_map(|change| &mut change.values) {
+                value.time = input.time()?;
+            }
+        }
 
         input.is_at_end().then_some(Self { policy, changes })
     }

@@ -24,9 +24,11 @@ use crate::passes::{run_passes, skipped_points};
 use crate::point::shorten;
 use crate::report::{self, print_lines};
 use crate::roll_ups;
-use crate::statement::OnConflict;
+use crate::statement::{OnConflict, remove_database};
 
 const SHOWN_SKIPPED_POINTS: usize = 20;
+/// Each of them costs a query.
+const CHECKED_FIELDS: usize = 20;
 
 const EXAMPLES: &str = "Examples of statements:
   DELETE FROM temp WHERE value = 85
@@ -34,11 +36,12 @@ const EXAMPLES: &str = "Examples of statements:
   UPDATE /.*/ SET entity_id = 'hall' WHERE entity_id = 'temp_1'
   UPDATE W SET _name = 'kW', value = value / 1000
   UPDATE fan SET rpm::field = speed, speed = NULL
+  UPDATE climate SET time = time + 2h WHERE time < '2026-03-29' tz('Europe/Berlin')
 
 The exit status is 3 if the command is unfinished, or has skipped a point because a client has changed it.
 docs/reference/corrections.md has the rules.";
 
-/// Remove, change or rename stored values, with a preview and an undo.
+/// Remove, change, move or rename stored values, with a preview and an undo.
 ///
 /// Without --apply, the command only shows what would change. It needs an administrator. A statement covers all times,
 /// and all retention policies unless it names one.
@@ -247,7 +250,9 @@ fn resume(connection: &Connection, request: &Request, journal: &mut Journal) -> 
 }
 
 fn parse(request: &Request) -> Result<CorrectionStatement, StatementError> {
-    Ok(parse_correction(&request.statement)?)
+    let mut statement = parse_correction(&request.statement)?;
+    remove_database(&mut statement, &request.database)?;
+    Ok(statement)
 }
 
 /// Sends the remaining steps of the latest run, and reports its result.
@@ -289,7 +294,7 @@ fn complete(
     )))
 }
 
-fn print_next_steps(database: &Database, journal: &Journal, statement: &CorrectionStatement) {
+fn print_next_steps(database: &mut Database, journal: &Journal, statement: &CorrectionStatement) {
     let effects = Effects {
         database: &database.name,
         description: &database.description,
@@ -302,6 +307,17 @@ fn print_next_steps(database: &Database, journal: &Journal, statement: &Correcti
     let purge = purge_command(&database.connection, &database.name);
     for tag in effects.hidden_tags() {
         print_lines(&[report::hidden_tag(tag, &purge)]);
+    }
+
+    let emptied = effects
+        .cleared_fields()
+        .into_iter()
+        .take(CHECKED_FIELDS)
+        // The correction is complete, so a query that fails only costs the note.
+        .map_while(|field| Some((database.node.has_values(&field).ok()?, field)))
+        .find(|(has_values, _)| !has_values);
+    if let Some((_, field)) = emptied {
+        print_lines(&[report::emptied_field(field.name, field.measurement, &purge)]);
     }
     print_lines(&roll_ups::advise(&effects));
 }

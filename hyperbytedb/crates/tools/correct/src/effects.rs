@@ -9,7 +9,8 @@ use influxql::ast::{DataType, Source};
 use influxql::{Assignment, CorrectionStatement};
 
 use crate::plan::Extent;
-use crate::statement::{SourcePattern, is_measurement_key};
+use crate::point::FieldName;
+use crate::statement::{SourcePattern, assigns_time, is_measurement_key};
 
 pub struct Effects<'a> {
     pub database: &'a str,
@@ -80,7 +81,45 @@ impl Effects<'_> {
                     .any(|other| other.name == *name && other.cast == Some(DataType::AnyField));
             has_field_beside || self.is_tag(policy, measurement, name, *cast)
         };
-        assignments.iter().filter(is_tag).collect()
+        assignments
+            .iter()
+            .filter(|one| !assigns_time(one))
+            .filter(is_tag)
+            .collect()
+    }
+
+    pub fn moves_in_time(&self) -> bool {
+        self.statement.assignments.iter().any(assigns_time)
+    }
+
+    /// The fields that lose values by an assignment, and so may have none left. It leaves out the hidden tags.
+    pub fn cleared_fields(&self) -> Vec<FieldName<'_>> {
+        let hidden = self.hidden_tags();
+        let is_cleared = |name: &&String| {
+            let clears =
+                |one: &Assignment| one.name == **name && one.value.is_some() == self.is_undo;
+            self.removes
+                && !hidden.contains(name.as_str())
+                && self.statement.assignments.iter().any(clears)
+        };
+
+        let mut fields = Vec::new();
+        for (policy, tables) in &self.extent.tables {
+            for (measurement, table) in tables {
+                fields.extend(
+                    table
+                        .fields
+                        .iter()
+                        .filter(is_cleared)
+                        .map(|name| FieldName {
+                            policy,
+                            measurement,
+                            name,
+                        }),
+                );
+            }
+        }
+        fields
     }
 
     /// The tags beside which a field of the same name loses values. A query prefers that field even if it has none left.

@@ -60,6 +60,14 @@ pub enum StatementError {
     Time(#[from] ConditionError),
     #[error(transparent)]
     TimeSlip(#[from] TimeSlip),
+    #[error(
+        "the statement names the database {named}, but --db names {given}; give both the same database"
+    )]
+    OtherDatabase { named: String, given: String },
+    #[error(
+        "{0} has a database, but no retention policy; name the policy too, or leave out the database to correct all policies"
+    )]
+    DatabaseWithoutPolicy(String),
     #[error("the database has no retention policy {0}")]
     UnknownPolicy(String),
     #[error("the database has no measurement {0}; SHOW MEASUREMENTS lists the names")]
@@ -84,7 +92,10 @@ pub enum StatementError {
     Cast(String),
     #[error("{0} is assigned twice")]
     AssignedTwice(String),
-    #[error("the time of a point cannot be changed")]
+    #[error(
+        "the time of a point can only move by a duration, as in time = time + 2h, or be multiplied or divided by 1000, \
+         1000000 or 1000000000"
+    )]
     AssignedTime,
     #[error("a point needs a measurement, so _name cannot be NULL")]
     RemovedName,
@@ -180,6 +191,26 @@ pub enum PointError {
         "the values that must change together are more than the node takes in one step; exclude such points with WHERE"
     )]
     TooLarge,
+    #[error(
+        "its new time would be outside the years 1677 to 2262, which a point can have; check the factor or the \
+         duration, or exclude such points with WHERE"
+    )]
+    TimeOutOfRange,
+    #[error(
+        "its new time, {0}, has expired in this retention policy; exclude such points with WHERE, or lengthen the \
+         policy's duration"
+    )]
+    ExpiredTarget(String),
+    #[error(
+        "the point before it would get the same time, {0}; exclude or delete one of them first"
+    )]
+    SharedTarget(String),
+    #[error(
+        "a point would move to its time, but it moves too. Move the points through a temporary tag, in two corrections: \
+         first add `moving::tag = 'yes'` to the SET of this statement, and then run \
+         `UPDATE /.*/ SET moving = NULL WHERE moving = 'yes'`. Leave any backfills until after the second"
+    )]
+    MovingTarget,
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use chrono::{DateTime, SecondsFormat};
 use client::body_limit::{BodyLimit, TOO_LARGE};
 use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
-use client::retry::{RepeatableRequest, WholeResponse};
+use client::retry::{RepeatableRequest, Repetition, WholeResponse};
 use correction_protocol::{
     DatabaseDescription, PointsLine, Series, SeriesPoints, Step, StepReport,
 };
@@ -18,13 +18,15 @@ use serde::de::DeserializeOwned;
 
 use crate::batch::Policy;
 use crate::error::{CorrectError, Result};
-use crate::point::{Fields, Point};
+use crate::point::{FieldName, Fields, Point};
 use crate::statement::TagFilter;
 
 /// The time for all attempts of a request together. The manual promises an end within a minute and a half.
 const TIME_LIMIT: Duration = Duration::from_secs(85);
 /// A filter only saves time, and a proxy may refuse a long URL.
 const MAX_FILTER_BYTES: usize = 3000;
+/// The time for a query that only decides about a note.
+const NOTE_TIME_LIMIT: Duration = Duration::from_secs(5);
 const MAX_LINE_BYTES: usize = 256 << 20;
 
 /// Takes consecutive points of one series.
@@ -152,6 +154,29 @@ impl Node {
                 .into());
         }
         Ok(())
+    }
+
+    pub fn has_values(&mut self, field: &FieldName<'_>) -> Result<bool> {
+        let statement = format!(
+            "SELECT {}::field FROM {}.{} LIMIT 1",
+            quote_ident(field.name),
+            quote_ident(field.policy),
+            quote_ident(field.measurement)
+        );
+        let form = format!(
+            "db={}&q={}",
+            encode_parameter(&self.database),
+            encode_parameter(&statement)
+        );
+
+        let response = self
+            .session
+            .send_query(form, NOTE_TIME_LIMIT, Repetition::Never)?;
+        let rows = self
+            .session
+            .decode_query_response(response)?
+            .rows("looking for values")?;
+        Ok(!rows.is_empty())
     }
 
     fn read_json<T: DeserializeOwned>(

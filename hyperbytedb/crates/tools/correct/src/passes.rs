@@ -91,7 +91,11 @@ pub fn skipped_points(journal: &Journal, limit: usize) -> Result<Vec<String>> {
         let batch = journal.batch(step.batch)?;
         let name = |index: &usize| {
             let change = batch.changes.get(*index)?;
-            let series = &change.values.first()?.series;
+            let series = &change
+                .values
+                .iter()
+                .find(|value| value.time == change.time)?
+                .series;
             Some(point_name(&batch.policy.name, series, change.time))
         };
         names.extend(skipped.iter().filter_map(name).take(limit - names.len()));

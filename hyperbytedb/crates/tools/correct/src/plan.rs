@@ -14,7 +14,7 @@ use self::edit::PointEdit;
 use self::moves::Moves;
 use self::packer::Packer;
 pub use self::ranges::{NumberRange, Ranges};
-pub use self::summary::{Extent, SeriesSummary, Summary, TableExtent};
+pub use self::summary::{Extent, SeriesSummary, Summary, TableExtent, TimeRanges};
 use crate::batch::{Batch, Policy};
 use crate::error::{CorrectError, Result};
 use crate::node::{Node, Selection};
@@ -44,8 +44,8 @@ pub fn plan(
         let mut packer = Packer::new(policy, &mut summary, &mut *on_batch);
 
         // The changes of a move are known only when all its sources and targets have been read.
-        let changes_series = rules.tables.iter().any(TableRule::changes_series);
-        let mut moves = changes_series.then(|| Moves::new(rules.policy, on_conflict));
+        let moves_points = rules.tables.iter().any(TableRule::moves_points);
+        let mut moves = moves_points.then(|| Moves::new(rules.policy, on_conflict));
         for table in &rules.tables {
             read_table(
                 node,
@@ -95,11 +95,10 @@ fn read_table<'a>(
                 (Verdict::LacksOperand, _) => packer.summary.points_lacking_operand += 1,
                 (Verdict::Unchanged, _) => packer.summary.unchanged_points += 1,
                 (Verdict::Corrected(corrected), Some(moves)) => {
-                    moves.add(&rule, &point, &corrected.series)?;
+                    moves.add(&rule, &point, &corrected)?;
                 }
                 (Verdict::Corrected(corrected), None) => {
-                    let time = point.time;
-                    packer.add(time, &[PointEdit::for_selected(&rule, point, corrected)])?;
+                    packer.add(&[PointEdit::for_selected(&rule, point, corrected)])?;
                 }
             }
         }

@@ -21,6 +21,13 @@ pub struct Point {
     pub fields: Fields,
 }
 
+/// A field of one table.
+pub struct FieldName<'a> {
+    pub policy: &'a str,
+    pub measurement: &'a str,
+    pub name: &'a str,
+}
+
 /// The series as line protocol spells it, for the user.
 pub fn series_name(series: &Series) -> String {
     let tags: Vec<(&String, &String)> = series.tags.iter().collect();

@@ -3,15 +3,17 @@
 use client::output::{escape_line, format_count, format_time, print};
 use correction_protocol::{Content, DatabaseDescription, FieldDescription, PolicyDescription};
 use influxql::quote_ident;
+use points::TimeSpan;
 
 use crate::batch::Pass;
 use crate::journal::Tally;
-use crate::plan::{Extent, NumberRange, Ranges, SeriesSummary, Summary, TableExtent};
+use crate::plan::{Extent, NumberRange, Ranges, SeriesSummary, Summary, TableExtent, TimeRanges};
 use crate::point::{series_name, shorten};
 use crate::statement::OnConflict;
 
 const SHOWN_FIELDS: usize = 5;
 const SHOWN_RANGES: usize = 20;
+const SHOWN_MEASUREMENTS: usize = 20;
 
 /// Names can contain line breaks, which must not begin a line that looks like a statement to run.
 pub fn print_lines(lines: &[String]) {
@@ -37,6 +39,7 @@ pub fn preview(summary: &Summary, is_delete: bool, on_conflict: Option<OnConflic
         lines.extend([String::new(), format!("… and {other_series} more series")]);
     }
     lines.push(String::new());
+    lines.extend(summary.times.into_iter().flat_map(describe_times));
     lines.extend(describe_ranges(&summary.ranges));
 
     let loser = match on_conflict {
@@ -59,6 +62,38 @@ pub fn preview(summary: &Summary, is_delete: bool, on_conflict: Option<OnConflic
         }
     }
     lines
+}
+
+fn describe_times(times: TimeRanges) -> [String; 4] {
+    let show =
+        |span: TimeSpan| format!("{} to {}", format_time(span.first), format_time(span.last));
+    [
+        "The times of the points that move:".to_string(),
+        format!("    before: {}", show(times.before)),
+        format!("    after:  {}", show(times.after)),
+        String::new(),
+    ]
+}
+
+/// Names the measurements that are left out because they have never had a tag of the condition.
+pub fn without_tag(measurements: &[String]) -> Option<String> {
+    if measurements.is_empty() {
+        return None;
+    }
+
+    let mut names: Vec<String> = measurements
+        .iter()
+        .take(SHOWN_MEASUREMENTS)
+        .map(|name| quote_ident(name))
+        .collect();
+    if measurements.len() > names.len() {
+        names.push(format!("and {} more", measurements.len() - names.len()));
+    }
+    Some(format!(
+        "Note: Unlike in a query, a comparison is false in a measurement that has never had its tag. That leaves out \
+         points of {}. To include them, run the statement again for just those measurements, without that comparison.",
+        names.join(", ")
+    ))
 }
 
 fn describe_ranges(ranges: &Ranges) -> Vec<String> {
@@ -111,6 +146,12 @@ fn describe_series(summary: &SeriesSummary) -> Vec<String> {
     let mut effects = Vec::new();
     if summary.first_target != summary.series && !new.is_empty() {
         effects.push(format!("moves to {}", series_name(&summary.first_target)));
+    }
+    if summary.first_new_time != summary.span.first && !new.is_empty() {
+        effects.push(format!(
+            "gets the time {}",
+            format_time(summary.first_new_time)
+        ));
     }
 
     let show = |content: &Content| shorten(&content.to_string());
@@ -292,5 +333,14 @@ pub fn hidden_tag(name: &str, purge_command: &str) -> String {
     format!(
         "Queries take {name} for the field, and need {name}::tag for the tag, until the node has purged all values of \
          that field. To purge the removed ones now, run `{purge_command}`."
+    )
+}
+
+pub fn emptied_field(name: &str, measurement: &str, purge_command: &str) -> String {
+    format!(
+        "The field {} of {} has no values left, but stays in SHOW FIELD KEYS until a compaction. To remove it now, run \
+         `{purge_command}`.",
+        quote_ident(name),
+        quote_ident(measurement)
     )
 }

@@ -36,8 +36,37 @@ struct TableChange {
     is_stale: bool,
 }
 
+/// The times that get a backfill of their own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Times {
+    /// Those of the selected points, and of all targets that are among them.
+    Selected,
+    /// Those to which points move, if they are apart from the old ones.
+    New,
+}
+
+impl Times {
+    fn span_in(self, extent: &TableExtent) -> Option<TimeSpan> {
+        let is_apart = |arrivals: &TimeSpan| arrivals.intersect(extent.span).is_empty();
+        match (self, extent.arrivals) {
+            (Self::New, arrivals) => arrivals.filter(is_apart),
+            (Self::Selected, Some(arrivals)) if !is_apart(&arrivals) => {
+                Some(extent.span.hull(arrivals))
+            }
+            (Self::Selected, _) => Some(extent.span),
+        }
+    }
+}
+
 impl TableChange {
-    fn of_correction(effects: &Effects<'_>, table: &Table, extent: &TableExtent) -> Self {
+    /// `None` if the table does not change at these times.
+    fn of_correction(
+        effects: &Effects<'_>,
+        table: &Table,
+        extent: &TableExtent,
+        times: Times,
+    ) -> Option<Self> {
+        let span = times.span_in(extent)?;
         let policy = &table.place.policy;
         let assignments = &effects.statement.assignments;
         let rename = Rename::new(effects, policy, &table.measurement);
@@ -55,14 +84,19 @@ impl TableChange {
         let leaves_measurement = assignments
             .iter()
             .any(|one| is_measurement_key(&one.name, one.cast));
-        Self {
-            span: extent.span,
+        let only_gains = if effects.is_undo {
+            times == Times::Selected && Times::New.span_in(extent).is_some()
+        } else {
+            times == Times::New
+        };
+        Some(Self {
+            span,
             keys: Some(keys),
-            rename: rename.filter(|_| !leaves_measurement),
+            rename: rename.filter(|_| !leaves_measurement && !effects.moves_in_time()),
             changes_values,
-            loses_values: effects.removes && changes_values && !only_receives,
+            loses_values: effects.removes && changes_values && !only_receives && !only_gains,
             is_stale: false,
-        }
+        })
     }
 
     fn add(&mut self, other: &Self) {
@@ -88,25 +122,29 @@ fn find_advice(effects: &Effects<'_>) -> Advice {
     let mut adviser = Adviser {
         effects,
         roll_ups: &roll_ups,
-        changes: corrected_tables(effects),
+        changes: BTreeMap::new(),
         advice: Advice::default(),
     };
 
-    let mut is_visited = vec![false; roll_ups.len()];
-    let mut readers_first = Vec::new();
-    for (index, roll_up) in roll_ups.iter().enumerate().rev() {
-        if adviser.changes.keys().any(|table| roll_up.reads(table)) {
-            visit(&roll_ups, index, &mut is_visited, &mut readers_first);
-        }
-    }
+    for times in [Times::Selected, Times::New] {
+        adviser.changes = corrected_tables(effects, times);
 
-    for index in readers_first.into_iter().rev() {
-        adviser.add_query(&roll_ups[index]);
+        let mut is_visited = vec![false; roll_ups.len()];
+        let mut readers_first = Vec::new();
+        for (index, roll_up) in roll_ups.iter().enumerate().rev() {
+            if adviser.changes.keys().any(|table| roll_up.reads(table)) {
+                visit(&roll_ups, index, &mut is_visited, &mut readers_first);
+            }
+        }
+
+        for index in readers_first.into_iter().rev() {
+            adviser.add_query(&roll_ups[index]);
+        }
     }
     adviser.advice
 }
 
-fn corrected_tables(effects: &Effects<'_>) -> BTreeMap<Table, TableChange> {
+fn corrected_tables(effects: &Effects<'_>, times: Times) -> BTreeMap<Table, TableChange> {
     let mut changes = BTreeMap::new();
     for (policy, tables) in &effects.extent.tables {
         for (measurement, extent) in tables {
@@ -117,8 +155,9 @@ fn corrected_tables(effects: &Effects<'_>) -> BTreeMap<Table, TableChange> {
                 },
                 measurement: measurement.clone(),
             };
-            let change = TableChange::of_correction(effects, &table, extent);
-            changes.insert(table, change);
+            if let Some(change) = TableChange::of_correction(effects, &table, extent, times) {
+                changes.insert(table, change);
+            }
         }
     }
     changes

@@ -2,6 +2,7 @@
 //!
 //! A key may be a tag in one measurement and a field in another, so the statement becomes one [`TableRule`] for each table.
 
+mod absent_tags;
 mod assignment;
 mod condition;
 mod number;
@@ -9,6 +10,7 @@ mod rule;
 mod schema;
 mod term;
 mod time_bound;
+mod time_move;
 
 use std::rc::Rc;
 
@@ -17,12 +19,14 @@ use influxql::ast::{DataType, Expr, Measurement, MeasurementName, Source};
 use influxql::{CorrectionStatement, quote_ident};
 use regex::Regex;
 
+pub use self::absent_tags::measurements_without_tag;
 pub use self::assignment::OnConflict;
 pub use self::condition::{TagFilter, compile_regex};
 pub use self::rule::{Corrected, SeriesRule, TableRule, Verdict};
 use self::schema::Schema;
 use self::term::Binder;
 pub use self::term::{compare_numbers, is_measurement_key};
+pub use self::time_move::assigns_time;
 use crate::error::StatementError;
 
 /// The columns of Flux's tables, each with what a correction has in its place.
@@ -53,12 +57,6 @@ pub fn bind<'a>(
     now: i64,
 ) -> Result<Vec<PolicyRules<'a>>, StatementError> {
     let patterns = source_patterns(statement, description)?;
-    let is_selected = |policy: &PolicyDescription, measurement: &str| {
-        patterns.is_empty()
-            || patterns
-                .iter()
-                .any(|one| one.matches(&policy.name, measurement))
-    };
     let schema = Rc::new(Schema::new(description));
 
     let mut measurements = Vec::new();
@@ -66,7 +64,7 @@ pub fn bind<'a>(
     for policy in &description.policies {
         let mut tables = Vec::new();
         for table in &policy.tables {
-            if !is_selected(policy, &table.measurement) {
+            if !is_selected(&patterns, &policy.name, &table.measurement) {
                 continue;
             }
 
@@ -74,6 +72,7 @@ pub fn bind<'a>(
                 schema: &schema,
                 measurement: &table.measurement,
                 now,
+                zone: statement.timezone.as_deref(),
             };
             measurements.push(table.measurement.as_str());
             tables.push(TableRule::new(
@@ -90,6 +89,41 @@ pub fn bind<'a>(
 
     check_keys(statement, &schema, &measurements)?;
     Ok(policies)
+}
+
+/// Removes the database from the statement's measurements.
+///
+/// # Errors
+/// When one of them is in another database, or means its default policy in a query, but would mean all policies here.
+pub fn remove_database(
+    statement: &mut CorrectionStatement,
+    database: &str,
+) -> Result<(), StatementError> {
+    for source in &mut statement.sources {
+        let Source::Measurement(measurement) = source else {
+            continue;
+        };
+
+        match measurement.database.take() {
+            Some(named) if named != database => {
+                return Err(StatementError::OtherDatabase {
+                    named: quote_ident(&named),
+                    given: quote_ident(database),
+                });
+            }
+            Some(_) if measurement.retention_policy.is_none() => {
+                return Err(StatementError::DatabaseWithoutPolicy(
+                    measurement.to_string(),
+                ));
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+fn is_selected(patterns: &[SourcePattern], policy: &str, measurement: &str) -> bool {
+    patterns.is_empty() || patterns.iter().any(|one| one.matches(policy, measurement))
 }
 
 /// An item of `FROM`.
@@ -184,7 +218,11 @@ fn check_keys(
     };
 
     let mut read_keys = Vec::new();
-    for assignment in &statement.assignments {
+    for assignment in statement
+        .assignments
+        .iter()
+        .filter(|one| !assigns_time(one))
+    {
         if assignment.value.is_none() {
             read_keys.push((&assignment.name, assignment.cast));
         } else if assignment.cast.is_none() && !is_known(&assignment.name, None) {

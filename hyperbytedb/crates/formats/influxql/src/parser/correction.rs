@@ -1,19 +1,21 @@
 //! The statements of `hyperbytedb correct`. They have an entry point of their own, so that `/query` goes on refusing them.
 
-use super::delete::check_unqualified;
 use super::{ParseError, Parser, Result};
 use crate::ast::{BinaryOp, DataType, Expr, Source};
 use crate::params::Params;
+use crate::time_literal::LOCAL_ZONE_NAME;
 use crate::token::{Keyword, Token};
 
-/// `DELETE [FROM …] [WHERE …]` or `UPDATE … SET … [WHERE …]`
+/// `DELETE [FROM …] [WHERE …] [tz(…)]` or `UPDATE … SET … [WHERE …] [tz(…)]`
 #[derive(Debug, Clone, PartialEq)]
 pub struct CorrectionStatement {
-    /// Measurements, which name no database. A `DELETE` without `FROM` has none.
+    /// Measurements. A `DELETE` without `FROM` has none.
     pub sources: Vec<Source>,
     /// Empty for a `DELETE`.
     pub assignments: Vec<Assignment>,
     pub condition: Option<Expr>,
+    /// The zone of the condition's dates.
+    pub timezone: Option<String>,
 }
 
 /// `name[::type] = value`
@@ -47,11 +49,12 @@ pub fn parse_correction(text: &str) -> Result<CorrectionStatement> {
 impl Parser<'_> {
     fn parse_correction(&mut self) -> Result<CorrectionStatement> {
         if self.accept(Keyword::Delete) {
-            let delete = self.parse_delete_series(true)?;
+            let delete = self.parse_from_and_where(&|_| Ok(()))?;
             return Ok(CorrectionStatement {
                 sources: delete.sources,
                 assignments: Vec::new(),
                 condition: delete.condition,
+                timezone: self.parse_named_timezone()?,
             });
         }
         if !self.accept_unreserved("UPDATE") {
@@ -60,7 +63,6 @@ impl Parser<'_> {
         }
 
         let sources = self.parse_sources(false)?;
-        check_unqualified(&sources, true)?;
 
         self.require(Keyword::Set)?;
         let mut assignments = vec![self.parse_assignment()?];
@@ -72,7 +74,18 @@ impl Parser<'_> {
             sources,
             assignments,
             condition: self.parse_optional_condition()?,
+            timezone: self.parse_named_timezone()?,
         })
+    }
+
+    /// A correction is planned by the command, which does not know what `Local` means on the server.
+    fn parse_named_timezone(&mut self) -> Result<Option<String>> {
+        match self.parse_timezone_argument()? {
+            Some(name) if name == LOCAL_ZONE_NAME => Err(ParseError::without_position(
+                "a correction cannot use the server's zone; name the zone, as in tz('Europe/Berlin')",
+            )),
+            name => name.as_deref().map(super::select::resolve_zone).transpose(),
+        }
     }
 
     fn parse_assignment(&mut self) -> Result<Assignment> {

@@ -15,7 +15,15 @@ impl Parser<'_> {
     }
 
     /// `[FROM …] [WHERE …]`, at least one of them. With `allow_policy`, measurements may name their retention policy.
-    pub(super) fn parse_delete_series(&mut self, allow_policy: bool) -> Result<DeleteSeries> {
+    fn parse_delete_series(&mut self, allow_policy: bool) -> Result<DeleteSeries> {
+        self.parse_from_and_where(&|sources| check_unqualified(sources, allow_policy))
+    }
+
+    /// Like [`Self::parse_delete_series`], with another check of the sources.
+    pub(super) fn parse_from_and_where(
+        &mut self,
+        check_sources: &dyn Fn(&[Source]) -> Result<()>,
+    ) -> Result<DeleteSeries> {
         let lexeme = self.next_significant();
         let sources = if lexeme.token == Token::Word(Keyword::From) {
             self.parse_sources(false)?
@@ -23,7 +31,7 @@ impl Parser<'_> {
             self.put_back();
             Vec::new()
         };
-        check_unqualified(&sources, allow_policy)?;
+        check_sources(&sources)?;
         let condition = self.parse_optional_condition()?;
         if sources.is_empty() && condition.is_none() {
             return Err(ParseError::unexpected(&lexeme, &["FROM", "WHERE"]));
@@ -34,7 +42,7 @@ impl Parser<'_> {
 
 /// Rejects sources that name a database, because both statements apply to the request's database. A source may name a
 /// retention policy only with `allow_policy`.
-pub(super) fn check_unqualified(sources: &[Source], allow_policy: bool) -> Result<()> {
+fn check_unqualified(sources: &[Source], allow_policy: bool) -> Result<()> {
     let mut message = None;
     for source in sources {
         let Source::Measurement(measurement) = source else {

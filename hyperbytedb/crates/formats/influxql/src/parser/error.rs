@@ -13,6 +13,11 @@ pub enum ParseError {
         expected: Vec<String>,
         position: Position,
     },
+    #[error(
+        "found {found}, expected {} at {position}; an UPDATE is no query, so run it with `hyperbytedb correct`",
+        super::STATEMENT_KEYWORDS.join(", ")
+    )]
+    UpdateAsQuery { found: String, position: Position },
     #[error("{message} at {position}")]
     WithPosition { message: String, position: Position },
     #[error("{0}")]
@@ -46,6 +51,7 @@ impl ParseError {
     pub fn position(&self) -> Option<Position> {
         match self {
             ParseError::Unexpected { position, .. }
+            | ParseError::UpdateAsQuery { position, .. }
             | ParseError::WithPosition { position, .. }
             | ParseError::ConditionInSelect { position, .. } => Some(*position),
             ParseError::WithoutPosition(_) | ParseError::ParamsTooLarge => None,

@@ -129,6 +129,13 @@ impl<'a> Parser<'a> {
             return self.parse_backfill();
         }
         let lexeme = self.next_significant();
+        if lexeme.token == Token::Ident && lexeme.text.eq_ignore_ascii_case("UPDATE") {
+            return Err(ParseError::UpdateAsQuery {
+                found: lexeme.display_text().to_string(),
+                position: lexeme.position,
+            });
+        }
+
         let Token::Word(word) = lexeme.token else {
             return Err(ParseError::unexpected(&lexeme, STATEMENT_KEYWORDS));
         };

@@ -157,6 +157,11 @@ impl Parser<'_> {
     }
 
     fn parse_timezone(&mut self) -> Result<Option<String>> {
+        let name = self.parse_timezone_argument()?;
+        name.as_deref().map(resolve_zone).transpose()
+    }
+
+    pub(super) fn parse_timezone_argument(&mut self) -> Result<Option<String>> {
         if !self.at_call("tz") {
             return Ok(None);
         }
@@ -174,16 +179,21 @@ impl Parser<'_> {
                 "expected string argument in tz()",
             ));
         };
-        match canonical_zone_name(name) {
-            Some(name) => Ok(Some(name.to_string())),
-            None if name == LOCAL_ZONE_NAME => Err(ParseError::without_position(
-                "unable to find time zone Local: the server's zone has no known name; name the zone in tz(), or \
+        Ok(Some(name.clone()))
+    }
+}
+
+/// The canonical name of the zone that `tz()` names.
+pub(super) fn resolve_zone(name: &str) -> Result<String> {
+    match canonical_zone_name(name) {
+        Some(name) => Ok(name.to_string()),
+        None if name == LOCAL_ZONE_NAME => Err(ParseError::without_position(
+            "unable to find time zone Local: the server's zone has no known name; name the zone in tz(), or \
                  start the server with a name such as Europe/Vienna in the variable TZ",
-            )),
-            None => Err(ParseError::without_position(format!(
-                "unable to find time zone {name}"
-            ))),
-        }
+        )),
+        None => Err(ParseError::without_position(format!(
+            "unable to find time zone {name}"
+        ))),
     }
 }
 

@@ -32,6 +32,7 @@ fn correction() -> impl Strategy<Value = CorrectionStatement> {
             sources,
             assignments,
             condition,
+            timezone: None,
         },
     )
 }
@@ -106,7 +107,8 @@ fn anything_but_one_whole_delete_or_update_is_refused() {
         ("DELETE FROM m WHERE v = 1 LIMIT 1", "expected the end"),
         ("UPDATE m SET v = 1 WHER v = 2", "expected the end"),
         ("UPDATE m WHERE v = 1", "expected SET"),
-        ("UPDATE d.p.m SET v = 1", "database not supported"),
+        ("UPDATE m SET v = 1 tz('Local')", "name the zone"),
+        ("DELETE FROM m tz('Mars/Base')", "unable to find time zone"),
     ] {
         let error = parse_correction(text).unwrap_err().to_string();
         assert!(error.contains(message), "{text}: {error}");

@@ -112,6 +112,9 @@ impl StatementRecorder {
                     format!("expected {expected} at {position}"),
                 )
             }
+            ParseError::UpdateAsQuery { position, .. } => {
+                ("UPDATE as a query", format!("at {position}"))
+            }
             ParseError::WithPosition { position, .. } => ("parse error", format!("at {position}")),
             ParseError::WithoutPosition(_) | ParseError::ParamsTooLarge => {
                 ("parse error without position", String::new())

@@ -14,7 +14,7 @@ use crate::node::Node;
 use crate::passes::LivePolicy;
 use crate::plan::{Extent, Summary, plan};
 use crate::report::{self, print_lines};
-use crate::statement::{OnConflict, bind};
+use crate::statement::{OnConflict, bind, measurements_without_tag};
 
 /// A database on a node that has answered.
 pub struct Database {
@@ -138,6 +138,8 @@ impl Database {
             statement.assignments.is_empty(),
             on_conflict,
         ));
+        let left_out = measurements_without_tag(statement, &self.description)?;
+        print_lines(report::without_tag(&left_out).as_slice());
         print_lines(&report::consequences(
             &self.description,
             &summary.extent,

@@ -25,6 +25,7 @@ fn batch() -> Batch {
                 measurement: measurement.to_string(),
                 tags: [("k".to_string(), "v".to_string())].into(),
             }),
+            time,
             field: "f".into(),
             old,
             new,

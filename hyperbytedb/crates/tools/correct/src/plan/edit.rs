@@ -10,6 +10,7 @@ use crate::statement::{Corrected, SeriesRule};
 
 pub struct PointEdit {
     pub series: Rc<Series>,
+    pub time: i64,
     /// As [`Point::position`], but counting the points that the correction adds to the series too.
     pub position: u64,
     pub before: Fields,
@@ -24,9 +25,10 @@ pub struct PointEdit {
 
 impl PointEdit {
     /// A point that the statement does not select. It has no fields if it does not exist yet.
-    pub fn for_target(series: Rc<Series>, fields: Fields) -> Self {
+    pub fn for_target(series: Rc<Series>, time: i64, fields: Fields) -> Self {
         Self {
             series,
+            time,
             position: 0,
             before: fields.clone(),
             after: fields,
@@ -37,13 +39,14 @@ impl PointEdit {
     }
 
     pub fn for_selected(rule: &SeriesRule<'_>, point: Point, corrected: Corrected) -> Self {
-        let after = if corrected.series == rule.series {
+        let after = if corrected.series == rule.series && corrected.time == point.time {
             corrected.fields.clone()
         } else {
             Fields::new()
         };
         Self {
             series: rule.series.clone(),
+            time: point.time,
             position: point.position,
             before: point.fields,
             after,
@@ -64,6 +67,7 @@ impl PointEdit {
             let new = self.after.get(field);
             (old != new || self.guarded.contains(field)).then(|| Value {
                 series: self.series.clone(),
+                time: self.time,
                 field: field.clone(),
                 old: old.cloned(),
                 new: new.cloned(),

@@ -1,16 +1,20 @@
-//! Plans a statement that gives points another series.
+//! Plans a statement that gives points another series or another time.
 //!
 //! What a moved value meets depends on all series that moves connect: several may have one target, and a target may itself
 //! move. So the selected points, and then the points of their targets, go to a [`Spill`]. Each group of connected series is
-//! then merged by time, and its points of one time form one change. The groups follow each other, because a step leaves a
+//! then merged by new time, and the points that end up at one time form one change. The groups follow each other, because a step leaves a
 //! tombstone for each series in it.
 //!
 //! The targets are read as a whole, and not looked up, because their points between the moved ones decide how many spans
 //! the undo needs.
+//!
+//! A point that moves in time leaves in one change, so no other change may fill its place. That would chain a whole series
+//! into one change, and is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use client::output::format_time;
 use client::progress::PointProgress;
 use correction_protocol::{PolicyDescription, Series, TombstoneCount};
 use points::TimeSpan;
@@ -34,6 +38,8 @@ struct Member<'a> {
     /// All its points, if it is a target.
     residents: Option<ListId>,
     is_source: bool,
+    /// The new time of its latest selected point.
+    last_new_time: Option<i64>,
     /// The position of a target's next point.
     position: u64,
     /// Leads to the member that stands for its group.
@@ -47,8 +53,11 @@ enum View {
     Selected,
 }
 
-/// The next point of each list of a group, by its time, view and member.
+/// The next point of each list of a group, by the time at which it ends up, its view and its member.
 type Heads = BTreeMap<(i64, View, usize), (ListId, Point)>;
+
+/// The points of one change, by their members and their present times.
+type Edits = BTreeMap<(usize, i64), PointEdit>;
 
 /// The moves within one retention policy.
 pub struct Moves<'a> {
@@ -78,24 +87,53 @@ impl<'a> Moves<'a> {
         }
     }
 
-    /// Adds a selected point, which goes to the series `target`.
-    pub fn add(&mut self, rule: &SeriesRule<'a>, point: &Point, target: &Rc<Series>) -> Result<()> {
+    /// Adds a selected point, with what becomes of it. The points of a series must come in order.
+    pub fn add(
+        &mut self,
+        rule: &SeriesRule<'a>,
+        point: &Point,
+        corrected: &Corrected,
+    ) -> Result<()> {
         let source = self.member(&rule.series);
+        self.check_new_time(source, point.time, corrected.time)
+            .map_err(|cause| self.point_error(source, point.time, cause))?;
+
         let (_, list) = self.members[source].selected.get_or_insert_with(|| {
             let rule = SeriesRule::new(rule.table, rule.series.clone());
             (rule, self.spill.new_list())
         });
         self.spill.push(*list, point).map_err(CorrectError::Spill)?;
 
-        let time = TimeSpan::new(point.time, point.time);
+        let target = &corrected.series;
+        let time = TimeSpan::new(corrected.time, corrected.time);
         let span = self.spans.entry(target.measurement.clone()).or_insert(time);
         *span = span.hull(time);
 
-        if *target == rule.series {
+        if *target == rule.series && corrected.time == point.time {
             return Ok(());
         }
         let target = self.member(target);
         self.connect(source, target)
+    }
+
+    fn check_new_time(
+        &mut self,
+        member: usize,
+        time: i64,
+        new_time: i64,
+    ) -> Result<(), PointError> {
+        if self.members[member].last_new_time.replace(new_time) == Some(new_time) {
+            return Err(PointError::SharedTarget(format_time(new_time)));
+        }
+
+        let has_expired = self
+            .policy
+            .expired_before
+            .is_some_and(|cutoff| new_time < cutoff.0);
+        if has_expired && new_time != time {
+            return Err(PointError::ExpiredTarget(format_time(new_time)));
+        }
+        Ok(())
     }
 
     fn member(&mut self, series: &Rc<Series>) -> usize {
@@ -105,6 +143,7 @@ impl<'a> Moves<'a> {
                 selected: None,
                 residents: None,
                 is_source: false,
+                last_new_time: None,
                 position: 0,
                 parent: index,
             });
@@ -207,7 +246,7 @@ impl<'a> Moves<'a> {
             while let Some((&(time, ..), _)) = heads.first_key_value() {
                 let mut edits = self.take_points(&mut heads, time)?;
                 self.move_values(&mut edits, time)?;
-                packer.add(time, &self.with_positions(edits))?;
+                packer.add(&self.with_positions(edits, time))?;
                 progress.add(1);
             }
         }
@@ -223,9 +262,18 @@ impl<'a> Moves<'a> {
         member: usize,
         list: ListId,
     ) -> Result<()> {
-        if let Some(point) = self.spill.pop(list).map_err(CorrectError::Spill)? {
-            heads.insert((point.time, view, member), (list, point));
-        }
+        let Some(point) = self.spill.pop(list).map_err(CorrectError::Spill)? else {
+            return Ok(());
+        };
+
+        let time = match (view, &self.members[member].selected) {
+            (View::Selected, Some((rule, _))) => rule
+                .table
+                .new_time(point.time)
+                .map_err(|cause| self.point_error(member, point.time, cause))?,
+            _ => point.time,
+        };
+        heads.insert((time, view, member), (list, point));
         Ok(())
     }
 
@@ -236,8 +284,8 @@ impl<'a> Moves<'a> {
         }
     }
 
-    /// The points of one time by their members, as they are before any value arrives in them.
-    fn take_points(&mut self, heads: &mut Heads, time: i64) -> Result<BTreeMap<usize, PointEdit>> {
+    /// The points that end up at one time, as they are before any value arrives in them.
+    fn take_points(&mut self, heads: &mut Heads, time: i64) -> Result<Edits> {
         let mut edits = BTreeMap::new();
         while let Some(head) = heads.first_entry().filter(|head| head.key().0 == time) {
             let ((_, view, member), (list, point)) = head.remove_entry();
@@ -249,21 +297,21 @@ impl<'a> Moves<'a> {
                         PointEdit::for_selected(rule, point, corrected)
                     }
                     Ok(_) => unreachable!("the same rule has corrected this point before"),
-                    Err(cause) => return Err(self.point_error(member, time, cause)),
+                    Err(cause) => return Err(self.point_error(member, point.time, cause)),
                 },
-                _ => PointEdit::for_target(self.series.items[member].clone(), point.fields),
+                _ => PointEdit::for_target(self.series.items[member].clone(), time, point.fields),
             };
-            edits.insert(member, edit);
+            edits.insert((member, edit.time), edit);
         }
         Ok(edits)
     }
 
     /// Adds the moved values to their targets. If several sources meet, they arrive in the order of their series.
-    fn move_values(&mut self, edits: &mut BTreeMap<usize, PointEdit>, time: i64) -> Result<()> {
+    fn move_values(&mut self, edits: &mut Edits, time: i64) -> Result<()> {
         let mut arrivals: Vec<(Rc<Series>, Rc<Series>, Fields)> = Vec::new();
         for edit in edits.values() {
             if let Some(Corrected { series, fields, .. }) = &edit.corrected
-                && *series != edit.series
+                && (*series != edit.series || time != edit.time)
             {
                 arrivals.push((edit.series.clone(), series.clone(), fields.clone()));
             }
@@ -273,20 +321,50 @@ impl<'a> Moves<'a> {
         for (_, target, fields) in arrivals {
             let member = self.member(&target);
             let edit = edits
-                .entry(member)
-                .or_insert_with(|| PointEdit::for_target(target, Fields::new()));
-            receive(edit, fields, self.on_conflict)
+                .entry((member, time))
+                .or_insert_with(|| PointEdit::for_target(target, time, Fields::new()));
+            self.check_target_stays(member, edit)
+                .and_then(|()| receive(edit, fields, self.on_conflict))
                 .map_err(|cause| self.point_error(member, time, cause))?;
         }
         Ok(())
     }
 
-    fn with_positions(&mut self, edits: BTreeMap<usize, PointEdit>) -> Vec<PointEdit> {
-        let with_position = |(member, mut edit): (usize, PointEdit)| {
+    /// Refuses a target that leaves its time in another change.
+    fn check_target_stays(&mut self, member: usize, target: &PointEdit) -> Result<(), PointError> {
+        let Some((rule, _)) = &mut self.members[member].selected else {
+            return Ok(());
+        };
+        if target.corrected.is_some() || target.before.is_empty() {
+            return Ok(());
+        }
+
+        let point = Point {
+            time: target.time,
+            position: 0,
+            fields: target.before.clone(),
+        };
+        match rule.apply(&point)? {
+            Verdict::Corrected(corrected) if corrected.time != point.time => {
+                Err(PointError::MovingTarget)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn with_positions(&mut self, edits: Edits, time: i64) -> Vec<PointEdit> {
+        let with_position = |((member, _), mut edit): ((usize, i64), PointEdit)| {
             let member = &mut self.members[member];
-            if member.residents.is_some() {
+            if member.residents.is_none() {
+                return edit;
+            }
+
+            if edit.time == time {
                 edit.position = member.position;
                 member.position += 1;
+            } else if self.spans[&edit.series.measurement].contains(edit.time) {
+                // By the time of its removal, a moved point may lie on either side of it, so it counts as a span.
+                edit.position *= 2;
             }
             edit
         };

@@ -53,12 +53,13 @@ impl<'a> Packer<'a> {
         }
     }
 
-    /// Adds the points of one time as one change.
-    pub fn add(&mut self, time: i64, edits: &[PointEdit]) -> Result<()> {
+    /// Adds points that end up at one time as one change.
+    pub fn add(&mut self, edits: &[PointEdit]) -> Result<()> {
         let selected = || edits.iter().filter(|edit| edit.corrected.is_some());
         let Some(first) = selected().next() else {
             return Ok(());
         };
+        let time = first.time;
         let change = Change {
             time,
             points: selected().count() as u64,

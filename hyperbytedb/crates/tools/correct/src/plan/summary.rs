@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::edit::PointEdit;
 use super::ranges::Ranges;
-use crate::batch::{Change, Policy};
+use crate::batch::{Change, Policy, Value};
 use crate::point::Fields;
 
 const DESCRIBED_SERIES: usize = 20;
@@ -28,10 +28,19 @@ pub struct Summary {
     pub tombstones: TombstoneCount,
     pub undo_tombstones: TombstoneCount,
     pub ranges: Ranges,
+    /// `None` unless points move in time.
+    pub times: Option<TimeRanges>,
     /// The first of the series whose points change.
     pub described: Vec<SeriesSummary>,
     /// All of them, as hashes, since there may be millions.
     series: HashSet<u64>,
+}
+
+/// The times of the points that move in time.
+#[derive(Clone, Copy)]
+pub struct TimeRanges {
+    pub before: TimeSpan,
+    pub after: TimeSpan,
 }
 
 /// The part of a summary that the file keeps.
@@ -48,6 +57,9 @@ pub struct Extent {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct TableExtent {
     pub span: TimeSpan,
+    /// The new times of the points that move in time, which `span` need not cover. Decades may lie between the two.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub arrivals: Option<TimeSpan>,
     /// The fields that change.
     pub fields: BTreeSet<String>,
     /// The types that the correction writes to them. Only the preview needs these.
@@ -63,6 +75,7 @@ pub struct SeriesSummary {
     /// The fields of the first point, and what becomes of it.
     pub first_fields: Fields,
     pub first_target: Rc<Series>,
+    pub first_new_time: i64,
     pub first_result: Fields,
     /// The fields on which the correction relies.
     pub read_fields: Vec<Rc<str>>,
@@ -73,17 +86,27 @@ impl Summary {
         self.series.len()
     }
 
+    fn add_time_move(&mut self, before: TimeSpan, after: TimeSpan) {
+        let times = self.times.get_or_insert(TimeRanges { before, after });
+        times.before = times.before.hull(before);
+        times.after = times.after.hull(after);
+    }
+
     pub(super) fn add(&mut self, policy: &Policy, change: &Change, edits: &[PointEdit]) {
         self.points += change.points;
         self.extent.add(policy, change);
 
-        let span = TimeSpan::new(change.time, change.time);
         for edit in edits {
             self.conflicts += edit.conflicts;
             let Some(corrected) = &edit.corrected else {
                 continue;
             };
             self.ranges.add(edit, &corrected.fields);
+
+            let span = TimeSpan::new(edit.time, edit.time);
+            if corrected.time != edit.time {
+                self.add_time_move(span, TimeSpan::new(corrected.time, corrected.time));
+            }
 
             let hash = FixedState::default().hash_one((&policy.name, &edit.series));
             if self.series.insert(hash) && self.described.len() < DESCRIBED_SERIES {
@@ -94,6 +117,7 @@ impl Summary {
                     span,
                     first_fields: edit.before.clone(),
                     first_target: corrected.series.clone(),
+                    first_new_time: corrected.time,
                     first_result: corrected.fields.clone(),
                     read_fields: edit.guarded.clone(),
                 });
@@ -117,18 +141,28 @@ impl Extent {
             self.policies.push(policy.clone());
         }
 
-        let span = TimeSpan::new(change.time, change.time);
+        // Arrivals come last, so that they begin the span only of a table that loses nothing.
+        let is_arrival = |value: &Value| value.time != change.time && value.new.is_some();
+        let changed = || change.values.iter().filter(|value| value.pass().is_some());
+        let others = changed().filter(|value| !is_arrival(value));
+
         let tables = self.tables.entry(policy.name.clone()).or_default();
-        for value in change.values.iter().filter(|value| value.pass().is_some()) {
+        for value in others.chain(changed().filter(|value| is_arrival(value))) {
+            let span = TimeSpan::new(value.time, value.time);
             let table = tables
                 .entry(value.series.measurement.clone())
                 .or_insert_with(|| TableExtent {
                     span,
+                    arrivals: None,
                     fields: BTreeSet::new(),
                     written: BTreeSet::new(),
                 });
 
-            table.span = table.span.hull(span);
+            if is_arrival(value) {
+                table.arrivals = Some(table.arrivals.map_or(span, |known| known.hull(span)));
+            } else {
+                table.span = table.span.hull(span);
+            }
             if !table.fields.contains(value.field.as_ref()) {
                 table.fields.insert(value.field.to_string());
             }

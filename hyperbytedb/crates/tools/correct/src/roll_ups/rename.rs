@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use influxql::Assignment;
 use influxql::ast::{DataType, Expr};
+use influxql::{Assignment, CorrectionStatement};
 
 use super::query::RollUp;
 use crate::effects::Effects;
@@ -58,7 +58,7 @@ impl Rename {
             has_time_bound: condition.is_some_and(|condition| condition.any(Expr::is_time)),
         });
         let clauses = (reads_only_tags && !is_swap && !effects.is_undo)
-            .then(|| spell_clauses(&assignments, condition));
+            .then(|| spell_clauses(&assignments, effects.statement));
         Some(Self {
             tags: assignments.iter().map(|one| one.name.clone()).collect(),
             selection,
@@ -91,7 +91,7 @@ fn keys_in<'a>(expressions: impl Iterator<Item = &'a Expr>) -> Vec<(&'a str, Opt
     keys
 }
 
-fn spell_clauses(assignments: &[&Assignment], condition: Option<&Expr>) -> String {
+fn spell_clauses(assignments: &[&Assignment], statement: &CorrectionStatement) -> String {
     let spell = |assignment: &&Assignment| {
         let key = Expr::VarRef {
             name: assignment.name.clone(),
@@ -108,6 +108,12 @@ fn spell_clauses(assignments: &[&Assignment], condition: Option<&Expr>) -> Strin
     };
 
     let assignments: Vec<String> = assignments.iter().map(spell).collect();
-    let condition = condition.map_or_else(String::new, |condition| format!(" WHERE {condition}"));
-    format!("SET {}{condition}", assignments.join(", "))
+    let mut clauses = format!("SET {}", assignments.join(", "));
+    if let Some(condition) = &statement.condition {
+        clauses.push_str(&format!(" WHERE {condition}"));
+    }
+    if let Some(zone) = &statement.timezone {
+        clauses.push_str(&format!(" tz({})", Expr::String(zone.clone())));
+    }
+    clauses
 }

@@ -45,6 +45,7 @@ fn database(selects: &[&str]) -> DatabaseDescription {
 fn advice_after(statement: &str, description: &DatabaseDescription) -> Advice {
     let table = TableExtent {
         span: TimeSpan::new(TIME, TIME),
+        arrivals: None,
         fields: ["v".to_string()].into(),
         written: BTreeSet::new(),
     };

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::number::Number;
 use super::schema::FieldTypes;
 use super::term::{Binder, Key, Operand, Term};
+use super::time_move::assigns_time;
 use crate::error::{PointError, StatementError};
 use crate::point::{Fields, shorten};
 
@@ -54,16 +55,15 @@ pub struct Assignment {
     pub is_move: bool,
 }
 
+/// Leaves out an assignment to `time`.
 pub fn bind_assignments(
     parsed: &[influxql::Assignment],
     binder: &Binder<'_>,
 ) -> Result<Vec<Assignment>, StatementError> {
     let mut assignments: Vec<Assignment> = Vec::new();
-    for influxql::Assignment { name, cast, value } in parsed {
+    for influxql::Assignment { name, cast, value } in parsed.iter().filter(|one| !assigns_time(one))
+    {
         let key = binder.key(name, *cast)?;
-        if name.eq_ignore_ascii_case("time") {
-            return Err(StatementError::AssignedTime);
-        }
         if key == Key::Measurement && value.is_none() {
             return Err(StatementError::RemovedName);
         }

@@ -79,7 +79,7 @@ impl Condition {
         }
 
         if without_parentheses(left).is_time() || without_parentheses(right).is_time() {
-            return compared_times(op, left, right, binder.now).map(Self::Time);
+            return compared_times(op, left, right, binder.now, binder.zone).map(Self::Time);
         }
 
         let side = |side: &Expr| {

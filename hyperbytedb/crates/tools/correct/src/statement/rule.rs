@@ -12,6 +12,7 @@ use super::assignment::{Assignment, OnConflict, bind_assignments, convert};
 use super::condition::{Condition, TagFilter};
 use super::schema::{FieldTypes, Schema};
 use super::term::{Binder, Key, Operand};
+use super::time_move::TimeMove;
 use crate::error::{PointError, StatementError};
 use crate::point::{Fields, Point};
 
@@ -24,8 +25,9 @@ pub struct TableRule {
     pub read_fields: BTreeSet<Rc<str>>,
     policy: String,
     condition: Condition,
-    /// Empty for a `DELETE`.
+    is_delete: bool,
     assignments: Vec<Assignment>,
+    time_move: Option<TimeMove>,
     /// Whether the points of one series may get different series.
     has_varying_target: bool,
     on_conflict: Option<OnConflict>,
@@ -43,6 +45,7 @@ pub enum Verdict {
 /// What becomes of a point. One without fields is removed.
 pub struct Corrected {
     pub series: Rc<Series>,
+    pub time: i64,
     pub fields: Fields,
     /// The moved values that have met a different one within the point.
     pub conflicts: u64,
@@ -86,7 +89,9 @@ impl TableRule {
             read_fields,
             policy: policy.to_string(),
             condition,
+            is_delete: statement.assignments.is_empty(),
             assignments,
+            time_move: TimeMove::find(&statement.assignments)?,
             has_varying_target,
             on_conflict,
             schema: binder.schema.clone(),
@@ -97,14 +102,23 @@ impl TableRule {
         self.condition.tag_filter()
     }
 
-    /// Returns true if a point may get another series.
-    pub fn changes_series(&self) -> bool {
-        self.assignments.iter().any(Assignment::changes_series)
+    /// Returns true if a point may get another series or another time.
+    pub fn moves_points(&self) -> bool {
+        self.time_move.is_some() || self.assignments.iter().any(Assignment::changes_series)
     }
 
-    /// Returns true if a value may get another series or another field.
+    /// Returns true if a value may get another series, time or field.
     pub fn moves_values(&self) -> bool {
-        self.changes_series() || self.assignments.iter().any(|assignment| assignment.is_move)
+        self.moves_points() || self.assignments.iter().any(|assignment| assignment.is_move)
+    }
+
+    /// The time that a selected point gets.
+    ///
+    /// # Errors
+    /// When that is out of range.
+    pub fn new_time(&self, time: i64) -> Result<i64, PointError> {
+        self.time_move
+            .map_or(Ok(time), |time_move| time_move.apply(time))
     }
 
     /// The new series of a point, and the number of conflicts between its tags.
@@ -258,9 +272,10 @@ impl<'a> SeriesRule<'a> {
         if !table.condition.is_true(&self.series.tags, point)? {
             return Ok(Verdict::NotSelected);
         }
-        if table.assignments.is_empty() {
+        if table.is_delete {
             return Ok(Verdict::Corrected(Corrected {
                 series: self.series.clone(),
+                time: point.time,
                 fields: Fields::new(),
                 conflicts: 0,
             }));
@@ -287,6 +302,7 @@ impl<'a> SeriesRule<'a> {
         };
         let mut corrected = Corrected {
             series,
+            time: table.new_time(point.time)?,
             fields: point.fields.clone(),
             conflicts,
         };
@@ -295,7 +311,10 @@ impl<'a> SeriesRule<'a> {
             table.adopt_types(&mut corrected)?;
         }
 
-        if corrected.series == self.series && corrected.fields == point.fields {
+        if corrected.series == self.series
+            && corrected.time == point.time
+            && corrected.fields == point.fields
+        {
             return Ok(Verdict::Unchanged);
         }
         Ok(Verdict::Corrected(corrected))

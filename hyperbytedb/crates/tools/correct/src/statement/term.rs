@@ -167,6 +167,8 @@ pub struct Binder<'a> {
     pub measurement: &'a str,
     /// The value of `now()`, in nanoseconds.
     pub now: i64,
+    /// The name of the zone of dates that have none; UTC by default.
+    pub zone: Option<&'a str>,
 }
 
 impl Binder<'_> {

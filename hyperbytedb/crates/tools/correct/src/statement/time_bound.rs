@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use chrono::NaiveDate;
 use influxql::ast::{BinaryOp, Expr};
-use influxql::split_condition;
+use influxql::{find_zone, split_condition};
 use points::TimeSpan;
 use regex::Regex;
 
@@ -42,6 +42,7 @@ pub fn compared_times(
     left: &Expr,
     right: &Expr,
     now: i64,
+    zone: Option<&str>,
 ) -> Result<TimeSpan, StatementError> {
     let bound = if without_parentheses(left).is_time() {
         right
@@ -53,11 +54,11 @@ pub fn compared_times(
         return Err(slip.into());
     }
 
-    let (_, range) = split_condition(Some(&comparison), now, None)?;
+    let (_, range) = split_condition(Some(&comparison), now, zone.and_then(find_zone))?;
     Ok(TimeSpan::new(range.min, range.max))
 }
 
-/// `left op right`, in which each time of day has its seconds and its zone.
+/// `left op right`, in which each time of day has a form that a query accepts.
 fn with_whole_times(
     op: BinaryOp,
     left: &Expr,
@@ -86,8 +87,10 @@ fn whole_time(text: &str) -> String {
     };
 
     let seconds = parts.get(3).map_or(":00", |part| part.as_str());
-    let zone = parts.get(4).map_or("Z", |part| part.as_str());
-    format!("{}T{}{seconds}{zone}", &parts[1], &parts[2])
+    match parts.get(4) {
+        Some(zone) => format!("{}T{}{seconds}{}", &parts[1], &parts[2], zone.as_str()),
+        None => format!("{} {}{seconds}", &parts[1], &parts[2]),
+    }
 }
 
 fn find_slip(bound: &Expr, now: i64) -> Option<TimeSlip> {
@@ -240,7 +243,7 @@ mod tests {
         let Some(Expr::Binary { op, lhs, rhs }) = &statement.condition else {
             panic!("{comparison} is no comparison");
         };
-        compared_times(*op, lhs, rhs, NOW).map(|span| span.first)
+        compared_times(*op, lhs, rhs, NOW, None).map(|span| span.first)
     }
 
     #[test]

@@ -1,0 +1,113 @@
+//! Corrections that move points in time. The model covers their conflicts and interruptions.
+
+use std::fs;
+
+use process_tests::{advice, tools};
+
+use super::{Home, LATER_NS, execute};
+use crate::influx::assert_failure;
+
+const SECOND_NS: i64 = 1_000_000_000;
+const HOUR_NS: i64 = 3600 * SECOND_NS;
+
+/// The lines of two sensors with `count` readings each.
+fn readings(count: i64, time: impl Fn(i64) -> i64) -> String {
+    (0..count)
+        .map(|index| {
+            format!(
+                "m,h=a v={index},s=\"x\" {0}\nm,h=b v={index} {0}\n",
+                time(index)
+            )
+        })
+        .collect()
+}
+
+#[test]
+fn points_in_1970_move_to_their_seconds_in_several_steps_and_back_with_the_undo() {
+    const STATEMENT: &str = "UPDATE m SET time = time * 1000000000 WHERE time < '1971-01-01'";
+    let right = format!("m,h=a v=-1 {}\n", LATER_NS + 5 * SECOND_NS);
+    let wrong = readings(4000, |index| 1_700_000_000 + 10 * index) + &right;
+    let home = Home::new(&wrong);
+
+    let output = home.apply(STATEMENT, "moved");
+
+    for words in [
+        "before: 1970-01-01T00:00:01.7",
+        "after:  2023-11-14T22:13:20Z to 2023-11-15T09:19:50Z",
+        "the first gets the time 2023-11-14T22:13:20Z",
+    ] {
+        assert!(output.contains(words), "{output}");
+    }
+    home.assert_values(&(readings(4000, |index| LATER_NS + 10 * index * SECOND_NS) + &right));
+    let file = fs::read(home.sandbox.path().join("moved")).unwrap();
+    assert!(file.starts_with(b"hyperbytedb undo\x02\0\0\0\x01"));
+
+    advice::follow(&output, "hyperbytedb correct");
+    home.assert_values(&wrong);
+}
+
+#[test]
+fn hourly_points_that_would_move_onto_each_other_are_refused_and_the_advised_way_moves_them() {
+    let lines = readings(30, |hour| LATER_NS + hour * HOUR_NS);
+    let home = Home::new(&lines);
+
+    let refusal = home
+        .correct("UPDATE m SET time = time + 1h", &["--apply", "a"])
+        .output()
+        .unwrap();
+    assert_eq!(refusal.status.code(), Some(1));
+    home.assert_values(&lines);
+
+    let message = String::from_utf8(refusal.stderr).unwrap();
+    let advised: Vec<&str> = message.split('`').collect();
+    home.apply(
+        &format!("UPDATE m SET time = time + 1h, {}", advised[1]),
+        "a",
+    );
+    home.apply(advised[3], "b");
+    home.assert_values(&readings(30, |hour| LATER_NS + (hour + 1) * HOUR_NS));
+}
+
+#[test]
+fn move_to_a_time_that_is_out_of_range_expired_or_shared_changes_nothing() {
+    let home = Home::new(&readings(2, |index| LATER_NS + index));
+    execute(
+        home.node.client(),
+        "CREATE RETENTION POLICY week ON d DURATION 7d REPLICATION 1",
+    );
+    let path = "/write?db=d&rp=week";
+    home.node
+        .client()
+        .send("POST", path, &[], "recent v=1")
+        .unwrap();
+    let before = home.values();
+
+    for (statement, message) in [
+        ("UPDATE m SET time = time * 1000", "1677 to 2262"),
+        ("UPDATE m SET time = time / 1000", "the same time"),
+        ("UPDATE recent SET time = time - 30d", "has expired"),
+        ("UPDATE m SET time = time + 7200", "time = time + 2h"),
+    ] {
+        assert_failure(&mut home.correct(statement, &["--apply", "a"]), 1, message);
+        assert_eq!(home.values(), before, "{statement}");
+    }
+}
+
+#[test]
+fn roll_up_gets_a_backfill_for_the_old_times_and_one_for_the_new_times() {
+    let home = Home::new("m v=1 1700000000");
+    execute(
+        home.node.client(),
+        "CREATE CONTINUOUS QUERY q ON d BEGIN SELECT mean(v) INTO means FROM m GROUP BY time(1h) END",
+    );
+
+    let output = tools::run(&mut home.correct("UPDATE m SET time = time * 1e9", &[]));
+
+    let backfills: Vec<&str> = output
+        .lines()
+        .filter(|line| line.starts_with("BACKFILL"))
+        .collect();
+    assert_eq!(backfills.len(), 2, "{output}");
+    assert_eq!(backfills[0].matches("'1970-01-01T").count(), 2, "{output}");
+    assert_eq!(backfills[1].matches("'2023-11-14T").count(), 2, "{output}");
+}
