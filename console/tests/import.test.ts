@@ -79,6 +79,9 @@ test('the fixes in a message become settings', () => {
   deepEqual(options('with --precision us or --precision ns'), [{ precision: 'u' }, { precision: 'ns' }])
   deepEqual(options('skip them with --skip-rows 3'), [{ skip_rows: '3' }])
   deepEqual([...(fixes("use --time 'a\\,b,c' to")[0]?.roles.keys() ?? [])], ['a,b', 'c'])
+  deepEqual([...(fixes("use --fields 'Start,End'")[0]?.roles.keys() ?? [])], ['Start', 'End'])
+  deepEqual(options('use --strip-units. Drop the field'), [{ strip_units: 'true' }])
+  deepEqual(options("with --sheet 'May' or --sheet 'June 2026'"), [{ sheet: 'May' }, { sheet: 'June 2026' }])
   deepEqual(options('--timezone Mars: use a name'), [])
 })
 

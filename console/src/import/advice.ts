@@ -29,6 +29,7 @@ const TOKEN = new RegExp(`${QUOTED.source}|--([a-z-]+)(?: (${SHELL_WORD.source}|
 const unquote = (word: string): string => word.replace(/^'(.*)'$/s, '$1').replaceAll("'\\''", "'")
 const unescapeItem = (item: string): string => item.replaceAll('\\,', ',')
 const splitList = (list: string): string[] => list.split(/(?<!\\),/).map(unescapeItem)
+const rolesOf = (list: string, role: Role): [string, Role][] => splitList(list).map((column) => [column, role])
 
 function proposeOption(name: string, label: string, value: string): AdvicePart {
   const choice = OPTIONS.find((option) => option.name === name)?.choices?.[value]
@@ -42,12 +43,12 @@ function proposal(name: string, label: string, value: string): AdvicePart {
       if (!item) return { text: 'the role Field', isControl: true }
       return { text: 'Role: Tag', apply: (settings) => withRoles(settings, [[item, 'tag']]) }
     case 'fields':
-      return { text: 'Role: Field', apply: (settings) => withRoles(settings, [[item, 'field']]) }
-    case 'time': {
-      const columns = splitList(value)
-      const roles = columns.map((column): [string, Role] => [column, 'time'])
-      return { text: `Time: ${columns.join(' + ')}`, apply: (settings) => withRoles(settings, roles) }
-    }
+      return { text: 'Role: Field', apply: (settings) => withRoles(settings, rolesOf(value, 'field')) }
+    case 'time':
+      return {
+        text: `Time: ${splitList(value).join(' + ')}`,
+        apply: (settings) => withRoles(settings, rolesOf(value, 'time')),
+      }
     case 'types': {
       // A message gives all its columns the same type.
       const type = item.slice(item.lastIndexOf('=') + 1) as FieldType
@@ -74,7 +75,7 @@ function optionPart(option: string, word: string | undefined): AdvicePart | unde
   const label = COLUMN_CONTROLS.get(name) ?? OPTIONS.find((known) => known.name === name)?.label
   if (!label) return undefined
   if (word) return proposal(name, label, unquote(word))
-  if (['accounting', 'period_start', 'csv'].includes(name)) return proposeOption(name, label, 'true')
+  if (['accounting', 'strip_units', 'period_start', 'csv'].includes(name)) return proposeOption(name, label, 'true')
   return { text: label, isControl: true }
 }
 

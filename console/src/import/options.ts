@@ -30,6 +30,7 @@ export const ADVANCED_CSV_OPTIONS: ImportOption[] = [
   { name: 'decimal', label: 'Decimal separator', choices: { '': 'Detect', '.': 'Point (1.5)', ',': 'Comma (1,5)' } },
   { name: 'missing', label: 'Null values', examples: 'n/a,-' },
   { name: 'accounting', label: 'Accounting format', choices: { '': 'No', true: '(3.5) and 3.5- are negative' } },
+  { name: 'strip_units', label: 'Strip units', choices: { '': 'No', true: '21.5 °C and $0.40 are numbers' } },
   { name: 'time_format', label: 'Time format', placeholder: 'Detect', examples: 'dmy, ms or %Y-%m' },
   { ...PRECISION, choices: { '': 'Detect', ns: 'Nanoseconds', ...UNITS } },
   {
@@ -40,6 +41,7 @@ export const ADVANCED_CSV_OPTIONS: ImportOption[] = [
   { name: 'period_start', label: 'Times are periods', choices: { '': 'No', true: 'Yes, store their start' } },
   { name: 'skip_rows', label: 'Lines to skip', placeholder: '0' },
   { name: 'columns', label: 'Column names', placeholder: 'From the header', examples: 'time,city,value' },
+  { name: 'sheet', label: 'Sheet of a workbook', placeholder: 'The one with data' },
   ENCODING,
   FORMAT,
 ]

@@ -78,7 +78,7 @@ export function SourcePicker({ source, onChange }: Props): JSX.Element {
           </>
         ) : (
           <>
-            <span>or drop it here: CSV or line protocol, optionally gzipped</span>
+            <span>or drop it here: an Excel workbook, CSV or line protocol, optionally gzipped</span>
             <textarea
               aria-label="Line protocol"
               placeholder="Or type points: weather,city=Oslo temperature=3.5"

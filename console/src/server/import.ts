@@ -1,4 +1,4 @@
-/** The route that imports line protocol and CSV. */
+/** The route that imports line protocol, CSV and workbooks. */
 import { hasStatus, json, RequestError } from './request'
 
 export type ImportParameters = Record<string, string>
@@ -28,7 +28,7 @@ export interface Table {
   measurement: string
   /** The zone of times that do not specify one. */
   timezone: string
-  /** Guesses from the first 1,000 rows, for options that the request does not set. An import never applies them. */
+  /** Guesses from the first 1,000 rows, for options that the request does not set. The page chooses whether to send them. */
   suggested: { time?: string[]; tags?: string[]; columns?: string[]; skip_rows?: number }
 }
 

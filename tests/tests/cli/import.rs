@@ -5,6 +5,7 @@ mod pipes;
 mod surprises;
 mod times;
 mod upload;
+mod workbooks;
 
 use std::fs;
 use std::process::{Command, Output, Stdio};
@@ -434,7 +435,12 @@ fn ambiguous_csv_is_rejected_with_an_explanation() {
         ("table", &b"time,city\n2026-01-31,Oslo\n"[..], "--tags"),
         ("a.json", b"{\"results\": []}", "JSON"),
         ("a.parquet", b"PAR1\x15\x04", "Parquet"),
-        ("a.xlsx", b"PK\x03\x04\x14\0xl/workbook.xml", "spreadsheet"),
+        (
+            "a.xlsx",
+            b"PK\x03\x04\x14\0xl/workbook.xml",
+            "save it again as .xlsx",
+        ),
+        ("a.xls", b"\xd0\xcf\x11\xe0", "save it as .xlsx"),
         ("a.html", b"<!DOCTYPE html><html>", "HTML"),
     ] {
         let output = fixture.import(&fixture.write_file(name, content), &[]);

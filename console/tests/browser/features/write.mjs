@@ -6,6 +6,7 @@ import { go } from '../browser.mjs'
 import { choose, dropFile, previewColumns, previewIsCurrent, withWritePage } from '../importing.mjs'
 import { DATABASE, HOSTILE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
+import { workbook } from '../workbook.mjs'
 
 const DB = 'write-tests'
 /** 2026-01-31T12:00:00Z. */
@@ -186,3 +187,19 @@ export async function only_writable_databases_are_offered(browser, node) {
     await node.query(`DROP USER importer; DROP DATABASE "a-readable"; DROP DATABASE "${DB}"`)
   }
 }
+
+export const a_workbook_is_written_after_clicks_on_its_sheet_and_on_stripping_units = (browser, node) =>
+  withWritePage(browser, node, DB, async (page, write) => {
+    const readings = [
+      ['Datum', 'Uhrzeit', 'kwh', 'outside'],
+      ['31.01.2026', '12:00', 1.234, '21.5 °C'],
+    ]
+    await dropFile(page, 'meter.xlsx', workbook({ Notes: [['Read by hand']], Readings: readings }))
+    await page.getByRole('button', { name: 'Sheet of a workbook: Readings' }).click()
+    await page.getByRole('button', { name: 'Strip units' }).click()
+    await page.getByRole('button', { name: 'Strip units' }).waitFor({ state: 'detached' })
+    equal(await firstPoint(page), `meter kwh=1.234,outside=21.5 ${NOON}`)
+
+    await write()
+    await page.getByText('1 point written.').waitFor()
+  })

@@ -8,7 +8,8 @@ const PRICES: &str = "Date,Symbol,Close\n2026-01-29,XYZ,$91.73\n2026-01-30,XYZ,$
 
 #[test]
 fn prices_that_become_text_are_named_and_the_advice_stores_numbers() {
-    const NOTE: &str = r#"column "Close": numbers with a sign, such as "$91.73" (line 2)"#;
+    const NOTE: &str =
+        r#"column "Close": numbers with a sign or a unit, such as "$91.73" (line 2)"#;
     let fixture = ImportFixture::new();
     let path = fixture.write_file("m.csv", PRICES);
 
@@ -24,8 +25,7 @@ fn prices_that_become_text_are_named_and_the_advice_stores_numbers() {
     }
 
     fixture.rows("ALTER MEASUREMENT m DROP FIELD Close");
-    fixture.write_file("m.csv", PRICES.replace('$', ""));
-    let output = fixture.import(&path, &["--tags=Symbol"]);
+    let output = fixture.import(&path, &["--tags=Symbol", "--strip-units"]);
 
     assert_eq!(output.status, Some(0), "{output:?}");
     assert_eq!(fixture.rows("SELECT max(Close) FROM m")[0][1], json!(91.73));
@@ -56,4 +56,26 @@ fn options_that_are_advised_for_skipped_names_work_in_a_shell() {
             [json!("Today's $HOME"), json!("float")]
         ]
     );
+}
+
+#[test]
+fn dry_run_says_that_the_database_is_missing_unless_the_file_creates_it() {
+    let fixture = ImportFixture::new();
+
+    for (content, database, is_missing) in [
+        ("time,v\n2026-01-31,1\n", "new", true),
+        ("m v=1 1\n", "new", true),
+        ("m v=1 1\n", "d", false),
+        ("# DDL\nCREATE DATABASE new\n# DML\nm v=1 1\n", "new", false),
+    ] {
+        let path = fixture.write_file("m", content);
+        let output = fixture.run(&["import", &path, "--db", database, "--dry-run"]);
+
+        assert_eq!(output.status, Some(0), "{output:?}");
+        assert_eq!(
+            output.stderr.contains("CREATE DATABASE new"),
+            is_missing,
+            "{output:?}"
+        );
+    }
 }

@@ -30,10 +30,12 @@ mod row_reader;
 mod series;
 mod signed_numbers;
 mod skipped_names;
+mod split_time;
 mod suggest;
 mod survey;
 mod table;
 mod time;
+mod units;
 mod value;
 
 #[cfg(test)]
@@ -46,6 +48,7 @@ use ::points::FieldType;
 pub use batch_overwrites::{BatchDuplicates, BatchOverwrites};
 pub(crate) use dialect::CsvDialect;
 pub use error::{CsvError, ExampleCell, RowError};
+pub(crate) use error::{excerpt, shell_quote};
 pub use number::DecimalMark;
 pub use overwrites::{OverwriteStats, RowConflicts};
 pub use plan::CsvPlan;
@@ -61,6 +64,19 @@ pub use time::{TimeOccurrence, plausible_coarse_unit};
 /// would be compiled with the calling crate, which has a lower optimization level.
 pub type CsvSource<'a> = Box<dyn BufRead + 'a>;
 
+/// Stands for every error of a workbook's cell.
+pub(crate) const ERROR_CELL: &str = "#N/A";
+
+/// Says that a text is a [converted sheet](crate::workbook), which differs from other CSV in these ways:
+///
+/// - A cell without quotes is a number with a decimal point, or `#N/A`, whatever notation the cells with text have.
+/// - Rows end after their last value.
+/// - A line break in a cell is a carriage return, so that the number of a line is that of its row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SheetShape {
+    pub(crate) columns: usize,
+}
+
 /// The options of an import. Unset options are inferred from the file if that is unambiguous.
 #[derive(Debug, Clone, Default)]
 pub struct CsvOptions {
@@ -68,7 +84,7 @@ pub struct CsvOptions {
     pub measurement: Option<String>,
     /// The measurement to use if neither the options nor the file name one.
     pub default_measurement: Option<String>,
-    /// The columns that are tags; `None` if not specified.
+    /// The columns that are tags, or `key=value` for a tag of all rows; `None` if not specified.
     pub tags: Option<Vec<String>>,
     /// The columns that are fields, even if the file gives them another role.
     pub fields: Vec<String>,
@@ -101,9 +117,19 @@ pub struct CsvOptions {
     pub missing: Vec<String>,
     /// The types of fields.
     pub types: Vec<(String, FieldType)>,
+    /// Reads `21.5 °C` and `$0.40` as numbers.
+    pub strips_units: bool,
+    pub sheet: Option<SheetShape>,
 }
 
 impl CsvOptions {
+    /// Makes these the options for a converted sheet.
+    pub fn set_sheet(&mut self, shape: SheetShape) {
+        self.sheet = Some(shape);
+        self.delimiter = Some(b',');
+        self.missing.push(ERROR_CELL.to_string());
+    }
+
     /// The roles other than the time that the options assign, as `(option, column name, role)`.
     fn assigned_roles(&self) -> impl Iterator<Item = (&'static str, &str, ColumnRole)> {
         let tags = self.tags.as_deref().unwrap_or_default();

@@ -1,13 +1,15 @@
-//! Reads points from files: converts text from any encoding to UTF-8, recognizes formats, and converts CSV to points.
+//! Reads points from files: converts text from any encoding to UTF-8, recognizes formats, converts workbooks to CSV, and
+//! CSV to points.
 //!
 //! This crate does not open its input, print, or use the network. It takes bytes and options, and returns line protocol
-//! or typed errors. Its only other I/O is a temporary file for sorting.
+//! or typed errors. Its only other I/O is in temporary files.
 
 pub mod csv;
 pub mod encoding;
 pub mod pause;
 pub mod recognize;
 pub mod text;
+pub mod workbook;
 
 pub use csv::{CsvError, CsvOptions, CsvPlan, PointReader, RowError};
 pub use encoding::{Utf8Reader, find_encoding};

@@ -9,6 +9,9 @@ use crate::csv::{CsvDialect, is_time_name};
 const MAX_INSPECTED_LINES: usize = 20;
 const DELIMITERS: [char; 4] = [',', ';', '\t', '|'];
 
+/// The first bytes of a ZIP archive, such as a workbook.
+pub const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
+
 /// The format of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileFormat {
@@ -16,6 +19,8 @@ pub enum FileFormat {
     /// lines are rejected one by one.
     LineProtocol,
     Csv,
+    /// An Excel workbook, `.xlsx`.
+    Workbook,
     Unsupported(UnsupportedFormat),
 }
 
@@ -29,7 +34,7 @@ pub struct UnsupportedFormat {
 }
 
 const UNPACK_ADVICE: &str = "unpack it and import its contents";
-const SAVE_AS_CSV_ADVICE: &str = "save the sheet as CSV, and import that";
+const SAVE_AS_XLSX_ADVICE: &str = "save it as .xlsx, without a password, and import that";
 const CONVERT_ADVICE: &str = "convert it to CSV or line protocol first";
 
 /// The magic numbers of binary formats.
@@ -39,7 +44,11 @@ const MAGIC_NUMBERS: &[(&[u8], &str, &str)] = &[
         "a Parquet file",
         "convert it to CSV with DuckDB: COPY 'x.parquet' TO 'x.csv'",
     ),
-    (b"\xd0\xcf\x11\xe0", "an old Excel file", SAVE_AS_CSV_ADVICE),
+    (
+        b"\xd0\xcf\x11\xe0",
+        "an old or encrypted Excel file",
+        SAVE_AS_XLSX_ADVICE,
+    ),
     (
         b"\x16\xd1\x16\xd1",
         "an InfluxDB data file",
@@ -63,6 +72,9 @@ const MAGIC_NUMBERS: &[(&[u8], &str, &str)] = &[
 pub fn recognize(head: &[u8]) -> FileFormat {
     if is_own_export(head) {
         return FileFormat::LineProtocol;
+    }
+    if head.starts_with(ZIP_MAGIC) {
+        return recognize_archive(head);
     }
     if let Some(format) = detect_binary_format(head) {
         return FileFormat::Unsupported(format);
@@ -144,24 +156,25 @@ fn first_lines(text: &str) -> impl Iterator<Item = &str> {
         .take(MAX_INSPECTED_LINES)
 }
 
-fn detect_binary_format(head: &[u8]) -> Option<UnsupportedFormat> {
-    if head.starts_with(b"PK\x03\x04") {
-        let names = String::from_utf8_lossy(head);
-        let is_sheet = ["xl/", "[Content_Types]", "opendocument.spreadsheet"]
-            .iter()
-            .any(|name| names.contains(name));
-        return Some(if is_sheet {
-            UnsupportedFormat {
-                name: "a spreadsheet",
-                advice: SAVE_AS_CSV_ADVICE,
-            }
-        } else {
-            UnsupportedFormat {
-                name: "a ZIP archive",
-                advice: UNPACK_ADVICE,
-            }
+fn recognize_archive(head: &[u8]) -> FileFormat {
+    let names = String::from_utf8_lossy(head);
+    if names.contains("opendocument.spreadsheet") {
+        return FileFormat::Unsupported(UnsupportedFormat {
+            name: "an OpenDocument spreadsheet",
+            advice: SAVE_AS_XLSX_ADVICE,
         });
     }
+
+    if names.contains("xl/") || names.contains("[Content_Types]") {
+        return FileFormat::Workbook;
+    }
+    FileFormat::Unsupported(UnsupportedFormat {
+        name: "a ZIP archive",
+        advice: UNPACK_ADVICE,
+    })
+}
+
+fn detect_binary_format(head: &[u8]) -> Option<UnsupportedFormat> {
     if head.get(257..262) == Some(b"ustar") {
         return Some(UnsupportedFormat {
             name: "a tar archive",
@@ -225,6 +238,7 @@ mod tests {
         let format_name = |head: &[u8]| match recognize(head) {
             FileFormat::Unsupported(format) => format.name,
             FileFormat::Csv => "csv",
+            FileFormat::Workbook => "workbook",
             FileFormat::LineProtocol => "lines",
         };
         for (head, expected) in [
@@ -251,7 +265,11 @@ mod tests {
             (b"<!DOCTYPE html><html>", "a web page (HTML)"),
             (b"<?xml version=\"1.0\"?>", "XML"),
             (b"PAR1\x15\x04", "a Parquet file"),
-            (b"PK\x03\x04....xl/workbook.xml", "a spreadsheet"),
+            (b"PK\x03\x04....xl/workbook.xml", "workbook"),
+            (
+                b"PK\x03\x04....mimetypeapplication/vnd.oasis.opendocument.spreadsheet",
+                "an OpenDocument spreadsheet",
+            ),
             (b"PK\x03\x04....a.txt", "a ZIP archive"),
             (b"ab\0\0\x01\x02", "not a text file"),
             (b"\0\0\0\0", "not a text file"),

@@ -10,17 +10,20 @@ use points::FieldType;
 use super::lines::{Record, RecordSource};
 use super::progress::FilePosition;
 
-/// Options for CSV files. Options that are not given are detected from the file where that is unambiguous.
+/// Options for CSV files and workbooks. Options that are not given are detected from the file where that is unambiguous.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 #[command(next_help_heading = "CSV")]
 pub struct CsvArguments {
     /// Read the file as CSV even if it is not recognized as such
     #[arg(long)]
     pub(super) csv: bool,
+    /// Sheet of a workbook to import (default: the only one with data)
+    #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
+    pub(super) sheet: Option<String>,
     /// Measurement to write to (default: the one named in the file, otherwise the file name)
     #[arg(long)]
     measurement: Option<String>,
-    /// Columns to store as tags, such as `city,sensor` (`''` for none)
+    /// Columns to store as tags, such as `city,sensor` (`''` for none); `room=hall` gives all rows that tag
     #[arg(long)]
     tags: Option<Vec<String>>,
     /// Columns to store as fields, even if the file declares them as tags
@@ -58,13 +61,16 @@ pub struct CsvArguments {
     skip_rows: u64,
     /// Column delimiter (`tab` for a tab)
     #[arg(long, value_parser = parse_delimiter)]
-    delimiter: Option<u8>,
+    pub(super) delimiter: Option<u8>,
     /// Decimal separator: `.` or `,`
     #[arg(long, value_parser = parse_decimal_mark)]
     decimal: Option<DecimalMark>,
     /// Read `(3.5)` and `3.5-` as negative numbers
     #[arg(long)]
     accounting: bool,
+    /// Read `21.5 °C` and `$0.40` as numbers
+    #[arg(long)]
+    strip_units: bool,
     /// Strings to treat as missing values, such as `n/a,-`
     #[arg(long, allow_hyphen_values = true)]
     missing: Vec<String>,
@@ -166,6 +172,7 @@ impl CsvArguments {
             delimiter: self.delimiter,
             decimal: self.decimal,
             accounting: self.accounting,
+            strips_units: self.strip_units,
             missing: names(&self.missing),
             types: self
                 .types

@@ -10,6 +10,8 @@ use client::output::CommandError;
 use encoding_rs::Encoding;
 use file_formats::FileFormat;
 use file_formats::pause::WithoutPauses;
+use file_formats::recognize::{ZIP_MAGIC, recognize};
+use file_formats::workbook::ConvertedSheet;
 use flate2::read::MultiGzDecoder;
 
 use super::joined::{InputPart, JoinedText};
@@ -17,6 +19,8 @@ use super::pipe::PipeReader;
 use super::signals;
 
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
+/// The start of an archive, in which its first names show whether it is a workbook.
+const ARCHIVE_HEAD_BYTES: u64 = 64 << 10;
 const BUFFER_BYTES: usize = 1 << 20;
 const POINT_AS_PATH_ADVICE: &str = "points come from a file or from standard input, as in \
     `echo 'weather v=1' | hyperbytedb write --db DATABASE`";
@@ -29,6 +33,9 @@ pub struct InputFile {
     encoding: Option<&'static Encoding>,
     /// A copy of the text, if the original cannot be read twice.
     copy: Option<File>,
+    /// Set if `copy` is the CSV of a workbook's sheet.
+    pub sheet: Option<ConvertedSheet>,
+    pub is_upload: bool,
 }
 
 /// The text of a file, with the reader positioned at its start.
@@ -43,6 +50,18 @@ pub struct InputText {
     pub length: Option<u64>,
 }
 
+impl InputText {
+    fn verbatim(format: FileFormat, source: impl Read + 'static) -> Self {
+        Self {
+            format,
+            has_points: false,
+            is_own_export: false,
+            reader: Box::new(BufReader::with_capacity(BUFFER_BYTES, source)),
+            length: None,
+        }
+    }
+}
+
 impl InputFile {
     pub fn new(path: &Path, encoding: Option<&'static Encoding>) -> Self {
         Self {
@@ -50,6 +69,8 @@ impl InputFile {
             parts: Vec::new(),
             encoding,
             copy: None,
+            sheet: None,
+            is_upload: false,
         }
     }
 
@@ -94,7 +115,15 @@ impl InputFile {
             parts: Vec::new(),
             encoding,
             copy: Some(copy),
+            sheet: None,
+            is_upload: true,
         })
+    }
+
+    /// Makes the CSV of a sheet the text of this input.
+    pub fn replace_by_sheet(&mut self, csv: File, sheet: ConvertedSheet) {
+        self.copy = Some(csv);
+        self.sheet = Some(sheet);
     }
 
     /// The name to use in error messages.
@@ -184,6 +213,9 @@ impl InputFile {
         if let Some(copy) = &self.copy {
             let mut copy = copy.try_clone()?;
             copy.rewind()?;
+            if self.sheet.is_some() {
+                return Ok(InputText::verbatim(FileFormat::Csv, copy));
+            }
             return self.decode(Box::new(copy), None, self.encoding);
         }
         if !self.parts.is_empty() {
@@ -230,18 +262,23 @@ impl InputFile {
         encoding: Option<&'static Encoding>,
     ) -> Result<InputText, CommandError> {
         let with_name = |error: io::Error| self.error(error);
-        let mut magic = Vec::new();
-        let read_result = WithoutPauses(&mut source)
-            .take(GZIP_MAGIC.len() as u64)
-            .read_to_end(&mut magic);
-        read_result.map_err(with_name)?;
+        let magic = read_start(&mut source, GZIP_MAGIC.len() as u64).map_err(with_name)?;
         let is_gzip = magic == GZIP_MAGIC;
         let source = Cursor::new(magic).chain(source);
-        let source: Box<dyn Read> = if is_gzip {
+        let mut source: Box<dyn Read> = if is_gzip {
             Box::new(MultiGzDecoder::new(BufReader::new(source)))
         } else {
             Box::new(source)
         };
+
+        let mut head = read_start(&mut source, ZIP_MAGIC.len() as u64).map_err(with_name)?;
+        if head == ZIP_MAGIC {
+            head.extend(read_start(&mut source, ARCHIVE_HEAD_BYTES).map_err(with_name)?);
+            let format = recognize(&head);
+            return Ok(InputText::verbatim(format, Cursor::new(head).chain(source)));
+        }
+
+        let source = Cursor::new(head).chain(source);
         let text = file_formats::TextReader::new(source, encoding).map_err(with_name)?;
         Ok(InputText {
             format: text.format(),
@@ -287,6 +324,12 @@ impl InputFile {
         self.encoding = None;
         Ok(interruption)
     }
+}
+
+fn read_start(source: &mut dyn Read, length: u64) -> io::Result<Vec<u8>> {
+    let mut start = Vec::new();
+    WithoutPauses(source).take(length).read_to_end(&mut start)?;
+    Ok(start)
 }
 
 fn is_standard_input(path: &Path) -> bool {

@@ -24,6 +24,7 @@ mod table;
 mod throttle;
 mod upload;
 mod uploaded_points;
+mod workbook;
 
 use std::fs::OpenOptions;
 use std::io;
@@ -64,7 +65,7 @@ pub const STATEMENT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The number of points that a dry run prints.
 const PREVIEW_POINTS: usize = 10;
 
-/// Import a file of line protocol, an InfluxDB export or CSV.
+/// Import a file of line protocol, an InfluxDB export, CSV or an Excel workbook.
 ///
 /// Statements after `# DDL` are run first. `# CONTEXT-DATABASE:` and `# CONTEXT-RETENTION-POLICY:` set where the lines
 /// after them are written. If a file has several values for the same point, the last one wins.
@@ -310,7 +311,7 @@ impl ImportCommand {
         // With CSV options, the format is known before the first line has arrived.
         let has_pipe = input.has_pipe();
         let early_notice = (has_pipe && !self.csv.is_empty()).then(WaitNotice::start);
-        let mut text = input.open()?;
+        let mut text = workbook::open_text(self, input)?;
         let is_plain = self.directives == DirectiveMode::ApplyPlain;
         if is_plain && starts_with_statement(text.reader.fill_buf()?)
             || !self.is_csv(input, &text)?
@@ -347,6 +348,7 @@ impl ImportCommand {
             None => input.error(error),
         })?;
 
+        let sheet_note = input.sheet.as_ref().and_then(|sheet| sheet.note.clone());
         let points = plan.points(open()?)?;
         consume(DetectedInput {
             records: &mut CsvRecords::new(points, interruption, self.bucket.is_some()),
@@ -354,7 +356,7 @@ impl ImportCommand {
             is_stream: false,
             precision: "ns",
             is_own_export: false,
-            notes: plan.notes(),
+            notes: plan.notes().into_iter().chain(sheet_note).collect(),
             plan: Some(&plan),
         })
     }
@@ -365,11 +367,15 @@ impl ImportCommand {
         } else {
             None
         };
-        CsvOptions {
+        let mut options = CsvOptions {
             default_measurement,
             precision: self.precision.clone(),
             ..self.csv.options()
+        };
+        if let Some(sheet) = &input.sheet {
+            options.set_sheet(sheet.shape);
         }
+        options
     }
 
     /// Decides between CSV and line protocol. Fails for other formats, or if the command or options do not match.
@@ -385,6 +391,9 @@ impl ImportCommand {
                     "the input is {}: {}",
                     unsupported.name, unsupported.advice
                 )));
+            }
+            FileFormat::Workbook => {
+                return Err(input.error("the input is a workbook; use `hyperbytedb import`"));
             }
             FileFormat::Csv => true,
             FileFormat::LineProtocol => {
@@ -417,6 +426,10 @@ impl ImportCommand {
                 self.csv.options()
             )
         );
+
+        // The progress files of earlier versions know nothing of these options, so they count only if they are set.
+        let mut options = options.replace(", strips_units: false, sheet: None }", " }");
+        options.extend(self.csv.sheet.as_deref());
         ProgressFile::open(self.path(), self.database.as_deref(), &options)
     }
 

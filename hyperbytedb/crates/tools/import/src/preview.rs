@@ -1,6 +1,11 @@
 //! `import --dry-run`: prints the first points of a file, and reports what an import would reject.
 
+use std::time::Duration;
+
+use client::connection::{ConnectionError, encode_parameter};
 use client::output::{CommandError, format_count, print, warn};
+use client::retry::Repetition;
+use influxql::quote_ident;
 use points::{DecodeOptions, Precision};
 
 use super::clock::PrecisionCheck;
@@ -10,6 +15,8 @@ use super::{DetectedInput, ImportCommand, PREVIEW_POINTS};
 
 /// The number of invalid lines whose reasons are printed.
 const PRINTED_REASONS: u64 = 10;
+/// A dry run needs no node, so it waits for one only briefly.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub fn preview(input: &mut DetectedInput<'_>, command: &ImportCommand) -> Result<(), CommandError> {
     let mut precision_check = PrecisionCheck::new(input, command);
@@ -22,6 +29,7 @@ pub fn preview(input: &mut DetectedInput<'_>, command: &ImportCommand) -> Result
 
     let mut point_count = 0;
     let mut invalid_count = 0;
+    let mut has_statements = false;
     let mut text = Vec::new();
     while reads_all || point_count < PREVIEW_POINTS {
         text.clear();
@@ -45,6 +53,7 @@ pub fn preview(input: &mut DetectedInput<'_>, command: &ImportCommand) -> Result
                     warn(&format!("line {line}: {reason}"));
                 }
             }
+            Record::Statement(_) => has_statements = true,
             _ => {}
         }
     }
@@ -59,6 +68,32 @@ pub fn preview(input: &mut DetectedInput<'_>, command: &ImportCommand) -> Result
         )),
         None => {}
     }
+
+    // The statements of an export create its database.
+    if let Some(database) = command.database.as_ref().filter(|_| !has_statements)
+        && is_database_missing(command, database)
+    {
+        warn(&format!(
+            "the database {0} does not exist, so the import would fail; first run the query CREATE DATABASE {0}",
+            quote_ident(database)
+        ));
+    }
     warn("dry run: nothing was written");
     Ok(())
+}
+
+/// Returns false also if the node cannot be reached, or does not tell this user.
+fn is_database_missing(command: &ImportCommand, database: &str) -> bool {
+    let list_policies = || -> Result<_, ConnectionError> {
+        let form = format!(
+            "db={}&q=SHOW+RETENTION+POLICIES",
+            encode_parameter(database)
+        );
+        let mut session = command.connection.session()?;
+        let response = session.send_query(form, QUERY_TIMEOUT, Repetition::Never)?;
+        session
+            .decode_query_response(response)?
+            .rows("listing the retention policies")
+    };
+    list_policies().is_err_and(|error| error.to_string().contains("database not found"))
 }

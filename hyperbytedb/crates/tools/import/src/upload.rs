@@ -18,13 +18,15 @@ use super::send::{BatchLine, BatchSender, ImportState};
 use super::summary::{CsvSummary, dry_run_warnings};
 use super::table::TableResponse;
 use super::uploaded_points::{FirstMeasurement, LineOverlap};
+use super::workbook::open_text;
 use super::{DetectedInput, ImportCommand};
 
 /// The options of `hyperbytedb import` that control how a file is read.
-pub const UPLOAD_OPTIONS: [&str; 20] = [
+pub const UPLOAD_OPTIONS: [&str; 22] = [
     "precision",
     "encoding",
     "csv",
+    "sheet",
     "measurement",
     "measurement-column",
     "tags",
@@ -40,11 +42,12 @@ pub const UPLOAD_OPTIONS: [&str; 20] = [
     "delimiter",
     "decimal",
     "accounting",
+    "strip-units",
     "missing",
     "types",
 ];
 /// The options that are `true` or `false`.
-const FLAGS: [&str; 3] = ["csv", "period-start", "accounting"];
+const FLAGS: [&str; 4] = ["csv", "period-start", "accounting", "strip-units"];
 /// The maximum number of points that a dry run returns.
 const PREVIEW_POINTS: usize = 100;
 /// The target size of each write request.
@@ -147,7 +150,7 @@ impl FileUpload {
     pub fn preview(&self, find_tags: &TagLookup<'_>) -> Result<UploadResult, PreviewError> {
         let mut table: Option<TablePreview> = None;
         let result = self.open().and_then(|(import, mut input)| {
-            table = preview_table(&import, &input)?;
+            table = preview_table(&import, &mut input)?;
             read(&import, &mut input, find_tags, &mut |detected, preview| {
                 if let (Some(table), Some(plan)) = (table.as_mut(), detected.plan) {
                     table.apply_plan(plan);
@@ -300,9 +303,9 @@ fn read(
 /// The first table of a CSV file; `None` for line protocol.
 fn preview_table(
     import: &ImportCommand,
-    input: &InputFile,
+    input: &mut InputFile,
 ) -> Result<Option<TablePreview>, CommandError> {
-    let text = input.open()?;
+    let text = open_text(import, input)?;
     if !import.is_csv(input, &text)? {
         return Ok(None);
     }

@@ -31,7 +31,7 @@ impl fmt::Display for ExampleCell {
 }
 
 /// The start of a text, short enough for a message.
-pub(super) fn excerpt(text: &str) -> String {
+pub(crate) fn excerpt(text: &str) -> String {
     text[..text.floor_char_boundary(60)].to_string()
 }
 
@@ -43,7 +43,11 @@ fn shell_quote_item(item: &str) -> String {
 /// Like [`shell_quote_item`], for several items.
 pub(super) fn shell_quote_list(items: &[&str]) -> String {
     let escaped: Vec<String> = items.iter().map(|item| item.replace(',', "\\,")).collect();
-    format!("'{}'", escaped.join(",").replace('\'', "'\\''"))
+    shell_quote(&escaped.join(","))
+}
+
+pub(crate) fn shell_quote(text: &str) -> String {
+    format!("'{}'", text.replace('\'', "'\\''"))
 }
 
 fn types_option(column: &str, field_type: &str) -> String {
@@ -98,6 +102,28 @@ pub enum CsvError {
         "use --time to name the time column (or several columns to combine); the columns are: {columns}"
     )]
     NoTimeColumn { columns: String },
+    #[error(
+        "the header in line {line} has times, such as {example:?}, but each row must have one time; transpose the table, so that the times form a column"
+    )]
+    TimesInHeader { line: u64, example: String },
+    #[error(
+        "column {date:?} has only dates, and their times of day seem to be in another column; use {choices}. If those are values instead, use --fields {fields}"
+    )]
+    SplitTime {
+        date: String,
+        choices: String,
+        fields: String,
+    },
+    #[error(
+        "column {column:?} has times of day, such as {cell}; use --tags '' to store it as a field{}",
+        time.as_ref().map(|time| format!(", or --time {time} if it is a part of the time")).unwrap_or_default()
+    )]
+    TimeOfDayOrField {
+        column: String,
+        cell: ExampleCell,
+        /// The option that adds the column to a date, if the time has no time of day yet.
+        time: Option<String>,
+    },
     #[error(
         "several columns are called {0:?}, and a row can only have one time; use --columns to give them different names"
     )]
@@ -190,6 +216,20 @@ pub enum CsvError {
         shell_quote_item(column)
     )]
     TagOrField { column: String, cell: ExampleCell },
+    #[error(
+        "column {column:?} has numbers with a sign or a unit, such as {cell}; use --strip-units to store the numbers, --tags '' to store it as text, or --tags {} if it identifies the series",
+        shell_quote_item(column)
+    )]
+    UnitOrText { column: String, cell: ExampleCell },
+    #[error(
+        "column {column:?} has two units, in {first} and {second}, so its numbers alone would be wrong; convert them to one unit, or use {} to store the column as text",
+        types_option(column, "string")
+    )]
+    TwoUnits {
+        column: String,
+        first: ExampleCell,
+        second: ExampleCell,
+    },
     #[error(
         "column {column:?} would become a field, and hide the tag of that name in the measurement {measurement:?}; use --tags {name} to store it as that tag, or --fields {name} to store it as a field",
         name = shell_quote_item(column)

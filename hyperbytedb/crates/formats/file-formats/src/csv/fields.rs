@@ -11,6 +11,7 @@ use super::number::{
     DecimalMark, NumberShape, exceeds_float, has_leading_zero, normalize_accounting,
 };
 use super::signed_numbers::is_number_with_sign;
+use super::units::{Quantity, UnitCheck};
 use super::value::{is_boolean, is_nan};
 
 /// An example cell for each decimal separator.
@@ -69,6 +70,11 @@ pub(super) struct FieldProfile {
     has_free_text: bool,
     word_count: u64,
     other_text_count: u64,
+    pub(super) units: UnitCheck,
+    /// True if a workbook has stored one of the values as a number.
+    has_number_cells: bool,
+    /// True if a workbook has stored a code such as `007` as text.
+    has_code_cells: bool,
 }
 
 impl FieldProfile {
@@ -77,10 +83,20 @@ impl FieldProfile {
         let mut profile = Self::default();
         for cell in rows.iter().map(|row| row[index].trim()) {
             if !cell.is_empty() && !options.missing.iter().any(|marker| marker == cell) {
-                profile.observe(0, cell, options);
+                let quantity = options
+                    .strips_units
+                    .then(|| Quantity::parse(cell))
+                    .flatten();
+                profile.observe(0, quantity.as_ref().map_or(cell, |it| &it.number), options);
             }
         }
         profile
+    }
+
+    /// Records a value that a workbook has stored as a number. It says nothing about the notation of texts.
+    pub(super) fn observe_number_cell(&mut self) {
+        self.has_numbers = true;
+        self.has_number_cells = true;
     }
 
     /// Records a value.
@@ -94,6 +110,10 @@ impl FieldProfile {
         let shape = NumberShape::detect(number);
         let shape = shape.filter(|shape| options.decimal.is_none_or(|mark| shape.allows(mark)));
         self.has_numbers |= shape.is_some();
+        self.has_code_cells |= options.sheet.is_some()
+            && (has_leading_zero(number)
+                || exceeds_float(number)
+                || matches!(shape, Some(NumberShape::ManyGroups(_))));
         let example = match shape {
             Some(NumberShape::Integer) if exceeds_float(number) => &mut self.exceeds_float,
             Some(NumberShape::Integer) if has_leading_zero(number) => &mut self.leading_zero,
@@ -124,10 +144,25 @@ impl FieldProfile {
 
     /// Returns an example value if the field contains only text and the options give it no type.
     pub(super) fn untyped_text(&self) -> Option<&ExampleCell> {
-        if self.has_numbers || self.field_type.is_some() {
+        if self.has_numbers && !self.is_code_column() || self.field_type.is_some() {
             return None;
         }
-        self.word.as_ref().or(self.other_text.as_ref())
+        self.word
+            .as_ref()
+            .or(self.other_text.as_ref())
+            .or(self.code())
+    }
+
+    /// Returns true if a workbook has only text in the column, and a number would not preserve all of it.
+    fn is_code_column(&self) -> bool {
+        self.has_code_cells && !self.has_number_cells
+    }
+
+    fn code(&self) -> Option<&ExampleCell> {
+        self.exceeds_float
+            .as_ref()
+            .or(self.many_groups.as_ref())
+            .or(self.leading_zero.as_ref())
     }
 
     /// Returns an example value if all texts with digits are numbers with a sign, and they are at least half of the
@@ -139,7 +174,7 @@ impl FieldProfile {
 
     /// The type that fits all values; `None` if there were none to infer it from.
     pub(super) fn infer_type(&self) -> Result<Option<FieldType>, CsvError> {
-        if !self.has_numbers {
+        if !self.has_numbers || self.is_code_column() {
             let text = self.untyped_text().map(|_| FieldType::String);
             return Ok(text.or(self.boolean.as_ref().map(|_| FieldType::Boolean)));
         }
@@ -159,7 +194,7 @@ impl FieldProfile {
             .first()
             .or(self.ambiguous.first())
             .is_some();
-        let possible_code = if has_fractions {
+        let possible_code = if has_fractions && !self.has_code_cells {
             None
         } else {
             self.leading_zero.as_ref()
@@ -281,6 +316,20 @@ impl FieldProfiles {
             .filter(|field| field.field_type.is_none())
         {
             field.field_type = field.infer_type()?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the stripped numbers of a field have different units.
+    pub(super) fn check_units(&self) -> Result<(), CsvError> {
+        for field in self.numeric() {
+            if let Some((first, second)) = field.units.conflict() {
+                return Err(CsvError::TwoUnits {
+                    column: field.name.clone(),
+                    first: first.clone(),
+                    second: second.clone(),
+                });
+            }
         }
         Ok(())
     }

@@ -4,11 +4,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::dialect::{has_verbatim_v1_header, starts_with_names};
+use super::error::excerpt;
 use super::number::NumberShape;
 use super::record::{Record, RecordReader};
-use super::suggest::is_time;
+use super::suggest::{is_date, is_time};
 use super::table::{find_column, is_time_name, unique_names};
-use super::{CsvDialect, CsvError, CsvOptions};
+use super::{CsvDialect, CsvError, CsvOptions, SheetShape};
 
 /// The header must start within this many bytes.
 pub(super) const HEAD_BYTES: u64 = 256 << 10;
@@ -94,7 +95,8 @@ impl CsvLayout {
             (*has_data, Reverse(header.line), header.width())
         };
         let Some((sample, (header, _))) = headers.max_by_key(rank) else {
-            return Err(missing_header_error(&samples, options));
+            let transposed = times_in_header(&samples, skipped_lines);
+            return Err(transposed.unwrap_or_else(|| missing_header_error(&samples, options)));
         };
 
         if samples.iter().any(|sample| sample.has_data_above(header)) {
@@ -171,15 +173,20 @@ impl CsvLayout {
         };
         let samples = delimiters
             .iter()
-            .map(|delimiter| RowSample::new(&text, *delimiter));
+            .map(|delimiter| RowSample::new(&text, *delimiter, options.sheet));
         let samples: Vec<RowSample> = samples.collect();
         (layout, text, samples)
     }
 }
 
 impl RowSample {
-    fn new(text: &str, delimiter: u8) -> Self {
-        let mut reader = RecordReader::new(Box::new(text.as_bytes()), delimiter, CsvDialect::Plain);
+    fn new(text: &str, delimiter: u8, sheet: Option<SheetShape>) -> Self {
+        let mut reader = RecordReader::new(
+            Box::new(text.as_bytes()),
+            delimiter,
+            CsvDialect::Plain,
+            sheet,
+        );
         let mut rows = Vec::new();
         let mut record = Record::default();
         // Stop at an error. A wrong delimiter can make valid quoting look broken, and if the quoting really is broken,
@@ -327,6 +334,18 @@ fn delimiter_for_columns(samples: &[RowSample], columns: &[String]) -> Result<u8
             ))
         }
     }
+}
+
+/// The error for a table that has a column for each time. In a table without a header, the second row has times too.
+fn times_in_header(samples: &[RowSample], skipped_lines: u64) -> Option<CsvError> {
+    let (sample, header, _) = guess_table(samples)?;
+    let below = sample.rows.iter().find(|row| row.line > header.line)?;
+    let times: Vec<&str> = header.cells().filter(|cell| is_date(cell)).collect();
+
+    (times.len() > 1 && !below.cells().any(is_date)).then(|| CsvError::TimesInHeader {
+        line: skipped_lines + header.line,
+        example: excerpt(times[0]),
+    })
 }
 
 fn missing_header_error(samples: &[RowSample], options: &CsvOptions) -> CsvError {

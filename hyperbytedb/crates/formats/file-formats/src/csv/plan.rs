@@ -4,10 +4,12 @@ use std::collections::BTreeMap;
 use std::io::{self, BufReader, Cursor, Read};
 
 use super::header::{CsvLayout, HEAD_BYTES};
-use super::overwrites::ConflictCause;
+use super::overwrites::{ConflictCause, RowConflicts};
 use super::points::PointReader;
+use super::preview::read_head;
 use super::row_lengths::ShortestRows;
 use super::row_reader::RowReader;
+use super::split_time::{Decision, SplitTime};
 use super::survey::FileSurvey;
 use super::table::CsvTable;
 use super::time::TimeZoneSpec;
@@ -21,6 +23,7 @@ pub struct CsvPlan {
     pub(super) options: CsvOptions,
     layout: CsvLayout,
     skipped_names_note: Option<String>,
+    split_time_note: Option<String>,
     explicit_zone: Option<TimeZoneSpec>,
     shortest_rows: ShortestRows,
     pub(super) survey: FileSurvey,
@@ -29,11 +32,42 @@ pub struct CsvPlan {
 
 impl CsvPlan {
     /// Runs the first pass over a UTF-8 text. `open` must return a reader positioned at the start of the text, and is
-    /// called up to three times.
+    /// called several times.
     ///
     /// # Errors
     /// When the text cannot be read or is ambiguous, or an option does not fit it.
     pub fn new<'a>(
+        open: &dyn Fn() -> io::Result<CsvSource<'a>>,
+        options: &CsvOptions,
+    ) -> Result<Self, CsvError> {
+        let as_given = Self::with_options(open, options);
+        let Some(split_time) = SplitTime::find(&read_head(open()?)?, options) else {
+            return as_given;
+        };
+
+        let decision = match &as_given {
+            Ok(plan) => split_time.after_success(plan.conflicts(open)?.is_some()),
+            Err(error) => split_time.after_failure(error),
+        };
+        let (plan, note) = match decision {
+            Decision::Keep => return as_given,
+            Decision::Refuse(error) => return Err(error),
+            Decision::Warn(note) => (as_given?, note),
+            Decision::Combine { time, note } => {
+                let options = CsvOptions {
+                    time,
+                    ..options.clone()
+                };
+                (Self::with_options(open, &options)?, note)
+            }
+        };
+        Ok(Self {
+            split_time_note: Some(note),
+            ..plan
+        })
+    }
+
+    fn with_options<'a>(
         open: &dyn Fn() -> io::Result<CsvSource<'a>>,
         options: &CsvOptions,
     ) -> Result<Self, CsvError> {
@@ -82,6 +116,7 @@ impl CsvPlan {
             options: options.clone(),
             layout,
             skipped_names_note,
+            split_time_note: None,
             explicit_zone,
             shortest_rows,
             survey,
@@ -101,13 +136,10 @@ impl CsvPlan {
         open: &dyn Fn() -> io::Result<CsvSource<'a>>,
     ) -> Result<(), CsvError> {
         let survey = &self.survey;
-        if survey.has_declared_tags
-            || survey.fields.profiles.len() < 2
-            || survey.timeline.duplicate_filter.is_empty()
-        {
+        if survey.has_declared_tags || survey.fields.profiles.len() < 2 {
             return Ok(());
         }
-        match self.points(open()?)?.finish()?.overwrites.conflicts {
+        match self.conflicts(open)? {
             Some(conflicts)
                 if conflicts.cause != ConflictCause::ClockChange
                     && conflicts.rows * 10 >= survey.rows =>
@@ -116,6 +148,17 @@ impl CsvPlan {
             }
             _ => Ok(()),
         }
+    }
+
+    /// The rows that overwrite a different value. It reads the file only if there may be some.
+    fn conflicts<'a>(
+        &self,
+        open: &dyn Fn() -> io::Result<CsvSource<'a>>,
+    ) -> Result<Option<RowConflicts>, CsvError> {
+        if self.survey.timeline.duplicate_filter.is_empty() {
+            return Ok(None);
+        }
+        Ok(self.points(open()?)?.finish()?.overwrites.conflicts)
     }
 
     /// For each measurement, the columns that become fields although no option or annotation says so.
@@ -160,6 +203,7 @@ impl CsvPlan {
         title_note
             .into_iter()
             .chain(self.name_column_note())
+            .chain(self.split_time_note.clone())
             .chain(self.survey.notes.0.iter().cloned())
             .chain(self.skipped_names_note.clone())
             .chain(self.separator_note())

@@ -1,5 +1,6 @@
 //! The last pass over a file: converts rows to line protocol.
 
+use points::FieldType;
 use points::line_protocol::{FieldValue, write_line};
 
 use super::error::excerpt;
@@ -9,7 +10,7 @@ use super::row_buffer::RowBuffer;
 use super::row_reader::{RowKind, RowReader};
 use super::time::{ParsedTime, TimeError, TimeOccurrence};
 use super::value::CellSyntax;
-use super::{CsvError, CsvPlan, CsvSource, OverwriteStats, RowError};
+use super::{CsvError, CsvPlan, CsvSource, DecimalMark, OverwriteStats, RowError};
 
 /// The line number of a row, and the error if the row is not a point.
 pub type ConvertedRow = (u64, Result<(), RowError>);
@@ -240,7 +241,19 @@ impl RowConverter<'_> {
                 field_type = None;
             }
 
-            match syntax.parse(cell.text, field_type, self.plan.notation) {
+            let mut notation = self.plan.notation;
+            if cell.is_number_cell {
+                notation.mark = DecimalMark::Point;
+            }
+
+            let parsed = match row.quantity(&cell, field_type) {
+                Some(quantity) if row.is_missing(&quantity.number) => Ok(None),
+                Some(quantity) => {
+                    notation.parse(&quantity.number, field_type.unwrap_or(FieldType::Float))
+                }
+                None => syntax.parse(cell.text, field_type, notation),
+            };
+            match parsed {
                 Ok(Some(value)) => values.stored.push((cell.name, value)),
                 Ok(None) => values.missing_count += 1,
                 Err(expected) => {

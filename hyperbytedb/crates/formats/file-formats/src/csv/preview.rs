@@ -56,12 +56,12 @@ pub struct TablePreview {
 
 /// The first rows of the first table.
 #[derive(Default)]
-struct TableSample {
-    columns: Vec<CsvColumn>,
-    rows: Vec<Vec<String>>,
+pub(super) struct TableSample {
+    pub(super) columns: Vec<CsvColumn>,
+    pub(super) rows: Vec<Vec<String>>,
     measurement: String,
     zone: Option<TimeZoneSpec>,
-    has_declared_tags: bool,
+    pub(super) has_declared_tags: bool,
     has_other_tables: bool,
 }
 
@@ -140,7 +140,11 @@ impl TablePreview {
 }
 
 impl TableSample {
-    fn read(head: &str, layout: CsvLayout, options: &CsvOptions) -> Result<Self, CsvError> {
+    pub(super) fn read(
+        head: &str,
+        layout: CsvLayout,
+        options: &CsvOptions,
+    ) -> Result<Self, CsvError> {
         let zone = options.zone.as_deref().and_then(TimeZoneSpec::from_name);
         let source = Box::new(head.as_bytes());
         let mut reader = RowReader::new(source, layout, options, zone, CsvTable::lenient)?;
@@ -207,7 +211,7 @@ impl TableSample {
 
 /// The complete lines at the start of a text. Invalid UTF-8 is replaced, so that the table can be shown together with
 /// the advice to choose an encoding.
-fn read_head(source: CsvSource<'_>) -> Result<String, CsvError> {
+pub(super) fn read_head(source: CsvSource<'_>) -> Result<String, CsvError> {
     let mut head = Vec::new();
     source.take(HEAD_BYTES).read_to_end(&mut head)?;
     if head.len() as u64 == HEAD_BYTES

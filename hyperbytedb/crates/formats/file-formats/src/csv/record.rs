@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use encoding_rs::WINDOWS_1252;
 
-use super::{CsvDialect, CsvError, CsvSource};
+use super::{CsvDialect, CsvError, CsvSource, SheetShape};
 
 /// The maximum size of a record. Without a limit, an unclosed quotation mark would load the rest of the file.
 pub(super) const MAX_RECORD_BYTES: usize = 16 << 20;
@@ -73,6 +73,22 @@ impl Record {
         self.spans[index].range = start..self.text.len();
     }
 
+    /// Gives a row of a workbook its line breaks back, and the empty cells at its end.
+    fn restore_row(&mut self, sheet: SheetShape) {
+        if self.content_end() == 0 {
+            return;
+        }
+
+        for index in 0..self.len() {
+            if self.cell(index).contains('\r') {
+                let restored = self.cell(index).replace('\r', "\n");
+                self.set(index, &restored);
+            }
+        }
+        self.spans
+            .resize(sheet.columns.max(self.len()), CellSpan::default());
+    }
+
     /// The end of the text without its line break.
     fn content_end(&self) -> usize {
         self.text.trim_end_matches(['\r', '\n']).len()
@@ -84,17 +100,24 @@ pub(super) struct RecordReader<'a> {
     source: CsvSource<'a>,
     delimiter: u8,
     dialect: CsvDialect,
+    sheet: Option<SheetShape>,
     /// The number of lines read.
     line: u64,
     buffer: Vec<u8>,
 }
 
 impl<'a> RecordReader<'a> {
-    pub(super) fn new(source: CsvSource<'a>, delimiter: u8, dialect: CsvDialect) -> Self {
+    pub(super) fn new(
+        source: CsvSource<'a>,
+        delimiter: u8,
+        dialect: CsvDialect,
+        sheet: Option<SheetShape>,
+    ) -> Self {
         Self {
             source,
             delimiter,
             dialect,
+            sheet,
             line: 0,
             buffer: Vec::new(),
         }
@@ -138,6 +161,9 @@ impl<'a> RecordReader<'a> {
             });
         } else {
             self.split(record)?;
+        }
+        if let Some(sheet) = self.sheet {
+            record.restore_row(sheet);
         }
         Ok(true)
     }

@@ -1,11 +1,14 @@
 //! The series, the time and the field cells of the current row.
 
+use points::FieldType;
+
 use super::error::excerpt;
 use super::number::without_zero_fraction;
 use super::record::{MAX_RECORD_BYTES, Record};
 use super::series::{RowSeries, hash, parse_tags};
-use super::table::{ColumnRole, CsvColumn, CsvTable, TemplatePart};
+use super::table::{ColumnRole, CsvColumn, CsvTable, TemplatePart, with_plain_spaces};
 use super::time::{TimeZoneSpec, period_start};
+use super::units::Quantity;
 use super::value::{CellSyntax, unescape_literal};
 use super::{CsvDialect, CsvError, CsvOptions, RowError};
 
@@ -16,6 +19,8 @@ pub(super) struct FieldCell<'a> {
     /// The name of the field.
     pub(super) name: &'a str,
     pub(super) text: &'a str,
+    /// True if a workbook has stored the value as a number.
+    pub(super) is_number_cell: bool,
 }
 
 /// Holds the current row, and reuses its memory for the next one.
@@ -135,7 +140,7 @@ impl<'a> RowBuffer<'a> {
             if !self.time.is_empty() {
                 self.time.push(' ');
             }
-            self.time.push_str(part);
+            self.time.push_str(&with_plain_spaces(part));
         }
         if !is_complete {
             return Err(RowError::NoTime);
@@ -264,6 +269,19 @@ impl<'a> RowBuffer<'a> {
         markers.any(|marker| without_zero_fraction(marker) == without_zero_fraction(text.trim()))
     }
 
+    /// The number and the unit of a cell, if its unit is to be stripped. `field_type` is that of its field, if known.
+    pub(super) fn quantity(
+        &self,
+        cell: &FieldCell<'_>,
+        field_type: Option<FieldType>,
+    ) -> Option<Quantity> {
+        let is_text = matches!(field_type, Some(FieldType::String | FieldType::Boolean));
+        if !self.options.strips_units || is_text || !cell.column.syntax.is_inferred(cell.text) {
+            return None;
+        }
+        Quantity::parse(cell.text)
+    }
+
     /// The non-empty field cells.
     pub(super) fn field_cells(&self) -> impl Iterator<Item = FieldCell<'_>> {
         self.table.fields.iter().filter_map(|&index| {
@@ -279,6 +297,7 @@ impl<'a> RowBuffer<'a> {
                 column,
                 name,
                 text,
+                is_number_cell: self.options.sheet.is_some() && !self.record.is_quoted(index),
             })
         })
     }

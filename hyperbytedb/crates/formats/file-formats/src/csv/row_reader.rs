@@ -8,7 +8,9 @@ use super::record::{Record, RecordReader};
 use super::row_buffer::RowBuffer;
 use super::row_lengths::RowLengths;
 use super::series::parse_series;
-use super::table::{ColumnRole, CsvColumn, CsvTable, find_column, is_time_name, plain_columns};
+use super::table::{
+    ColumnRole, CsvColumn, CsvTable, constant_tag, find_column, is_time_name, plain_columns,
+};
 use super::time::TimeZoneSpec;
 use super::{CsvDialect, CsvError, CsvOptions, CsvSource};
 
@@ -81,11 +83,13 @@ impl<'a> RowReader<'a> {
         explicit_zone: Option<TimeZoneSpec>,
         build_table: TableBuilder,
     ) -> Result<Self, CsvError> {
-        let mut records = RecordReader::new(source, layout.delimiter, layout.dialect);
+        let mut records =
+            RecordReader::new(source, layout.delimiter, layout.dialect, options.sheet);
         records.skip_lines(layout.skipped_lines)?;
 
         let roles = options
             .assigned_roles()
+            .filter(|(_, name, role)| *role != ColumnRole::Tag || constant_tag(name).is_none())
             .map(|(option, name, _)| (option, name));
         let types = options
             .types

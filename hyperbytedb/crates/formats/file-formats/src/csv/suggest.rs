@@ -1,6 +1,7 @@
 //! Guesses the options that a file needs from its first rows.
 //!
-//! An import never applies a guess on its own. The guesses are starting values for a user who sees the table.
+//! The guesses are starting values for a user who sees the table. An import applies only one on its own, which is that of
+//! [a date and its time of day](super::split_time).
 //!
 //! - The time is a column of dates or timestamps, with the time of day, AM/PM and the UTC offset if they have their own
 //!   columns. It may also be the columns `year`, `month`, `day` and so on.
@@ -13,7 +14,7 @@ use std::collections::HashSet;
 use super::CsvOptions;
 use super::fields::FieldProfile;
 use super::number::{NumberShape, is_digits};
-use super::table::{ColumnRole, CsvColumn, is_time_name};
+use super::table::{ColumnRole, CsvColumn, is_time_name, with_plain_spaces};
 use super::time::{TimeFormat, TimeQualifier, TimeZoneSpec};
 
 /// Text that is longer than this is a message rather than the name of a series.
@@ -111,7 +112,7 @@ impl SuggestedOptions {
     }
 }
 
-fn names(columns: &[CsvColumn], indexes: &[usize]) -> Vec<String> {
+pub(super) fn names(columns: &[CsvColumn], indexes: &[usize]) -> Vec<String> {
     indexes
         .iter()
         .map(|index| columns[*index].name.clone())
@@ -119,18 +120,18 @@ fn names(columns: &[CsvColumn], indexes: &[usize]) -> Vec<String> {
 }
 
 /// The non-empty cells of a column.
-fn cells(rows: &[Vec<String>], index: usize) -> impl Iterator<Item = &str> {
+pub(super) fn cells(rows: &[Vec<String>], index: usize) -> impl Iterator<Item = &str> {
     rows.iter()
         .map(move |row| row[index].trim())
         .filter(|cell| !cell.is_empty())
 }
 
 /// Returns true if most cells of a column match. The others may be units or totals.
-fn is_mostly(rows: &[Vec<String>], index: usize, predicate: fn(&str) -> bool) -> bool {
+pub(super) fn is_mostly(rows: &[Vec<String>], index: usize, predicate: fn(&str) -> bool) -> bool {
     cells(rows, index).filter(|cell| predicate(cell)).count() * 2 > rows.len()
 }
 
-fn count_distinct(rows: &[Vec<String>], indexes: &[usize]) -> usize {
+pub(super) fn count_distinct(rows: &[Vec<String>], indexes: &[usize]) -> usize {
     let mut keys: HashSet<Vec<&str>> = HashSet::new();
     for row in rows {
         keys.insert(indexes.iter().map(|index| row[*index].as_str()).collect());
@@ -139,7 +140,7 @@ fn count_distinct(rows: &[Vec<String>], indexes: &[usize]) -> usize {
 }
 
 /// Returns true if a column has only short text that a tag can hold.
-fn is_label_column(rows: &[Vec<String>], index: usize, options: &CsvOptions) -> bool {
+pub(super) fn is_label_column(rows: &[Vec<String>], index: usize, options: &CsvOptions) -> bool {
     let fits_tag =
         |cell: &str| cell.len() <= MAX_TAG_BYTES && !cell.contains('\n') && !cell.ends_with('\\');
     let profile = FieldProfile::from_sample(rows, index, options);
@@ -151,23 +152,24 @@ fn is_label_column(rows: &[Vec<String>], index: usize, options: &CsvOptions) -> 
 
 /// Returns true if the text is a time in one of the formats that an import detects.
 pub(super) fn is_time(text: &str) -> bool {
+    let text = &with_plain_spaces(text);
     TimeFormat::detectable(None)
         .iter()
         .any(|format| format.is_supported_by(text, &format.parse(text, TimeZoneSpec::UTC)))
 }
 
 /// Like [`is_time`], but excludes numbers, since any large quantity can be read as a timestamp.
-fn is_date(text: &str) -> bool {
+pub(super) fn is_date(text: &str) -> bool {
     NumberShape::detect(text).is_none() && is_time(text)
 }
 
-fn is_time_of_day(text: &str) -> bool {
+pub(super) fn is_time_of_day(text: &str) -> bool {
     text.split_once(':').is_some_and(|(hour, rest)| {
         (1..=2).contains(&hour.len()) && is_digits(hour) && rest.get(..2).is_some_and(is_digits)
     })
 }
 
-fn has_time_word(column: &CsvColumn) -> bool {
+pub(super) fn has_time_word(column: &CsvColumn) -> bool {
     let name = column.name.to_lowercase();
     name == "ts" || TIME_WORDS.iter().any(|word| name.contains(word))
 }
@@ -185,14 +187,19 @@ fn time_from_parts(columns: &[CsvColumn]) -> Option<Vec<usize>> {
 }
 
 /// The column that is most likely the time, followed by the column with its time of day if there is one.
-fn time_from_values(columns: &[CsvColumn], rows: &[Vec<String>]) -> Vec<usize> {
-    let fields = || (0..columns.len()).filter(|index| columns[*index].role == ColumnRole::Field);
+pub(super) fn time_from_values(columns: &[CsvColumn], rows: &[Vec<String>]) -> Vec<usize> {
+    // A column that is called `time` may have only the time of day.
+    let fields = || {
+        (0..columns.len())
+            .filter(|index| matches!(columns[*index].role, ColumnRole::Field | ColumnRole::Time))
+    };
     let is_timestamp = |index: &usize| {
         (*index == 0 || has_time_word(&columns[*index])) && is_mostly(rows, *index, is_time)
     };
-    let date = columns
-        .iter()
-        .position(|column| column.role == ColumnRole::Time)
+    let date = (0..columns.len())
+        .find(|index| {
+            columns[*index].role == ColumnRole::Time && !is_mostly(rows, *index, is_time_of_day)
+        })
         .or_else(|| {
             let named =
                 fields().filter(|index| is_time_name(&columns[*index].name) && is_timestamp(index));
@@ -222,7 +229,7 @@ fn time_from_values(columns: &[CsvColumn], rows: &[Vec<String>]) -> Vec<usize> {
 }
 
 /// Appends the columns that hold AM or PM and the UTC offset to the time columns.
-fn with_qualifiers(
+pub(super) fn with_qualifiers(
     mut time: Vec<usize>,
     columns: &[CsvColumn],
     rows: &[Vec<String>],

@@ -2,8 +2,10 @@
 
 use super::error::excerpt;
 use super::fields::{FieldCache, FieldProfile, FieldProfiles};
-use super::row_buffer::RowBuffer;
+use super::number::normalize_accounting;
+use super::row_buffer::{FieldCell, RowBuffer};
 use super::row_reader::{ImportNotes, RowKind, RowReader};
+use super::suggest::is_time_of_day;
 use super::table::ColumnRole;
 use super::time::{QualifierCheck, TimeDetector, TimeParser, TimeZoneSpec, Timeline};
 use super::{CsvError, CsvOptions, RowError};
@@ -79,6 +81,7 @@ impl FileSurvey {
             check_untyped_text(&fields)?;
         }
         fields.infer_types()?;
+        fields.check_units()?;
 
         if options.ambiguous_time.is_none()
             && let Some(line) = timeline.repeated_hours.first_unresolved_line()
@@ -158,10 +161,34 @@ impl<'a> FieldSurvey<'a> {
             let profile = &mut self.fields.profiles[index];
             profile.is_undeclared |= cell.column.is_undeclared_field();
             if cell.column.syntax.is_inferred(cell.text) {
-                profile.observe(row.record.line, cell.text, self.options);
+                observe_cell(profile, row, &cell, self.options);
             }
         }
         Ok(())
+    }
+}
+
+fn observe_cell(
+    profile: &mut FieldProfile,
+    row: &RowBuffer<'_>,
+    cell: &FieldCell<'_>,
+    options: &CsvOptions,
+) {
+    let line = row.record.line;
+    let quantity = row.quantity(cell, profile.field_type);
+    let text = quantity.as_ref().map_or(cell.text, |it| &it.number);
+    if quantity.is_some() && row.is_missing(text) {
+        return;
+    }
+
+    if options.strips_units {
+        let unit = quantity.as_ref().map(|it| it.unit.as_str());
+        profile.units.observe(line, cell.text, unit);
+    }
+    if cell.is_number_cell {
+        profile.observe_number_cell();
+    } else {
+        profile.observe(line, text, options);
     }
 }
 
@@ -199,10 +226,28 @@ fn check_option_names(reader: &RowReader<'_>, fields: &FieldProfiles) -> Result<
 /// Fails if a text column may be a tag. If it were stored as a field, rows of different series would overwrite each
 /// other.
 fn check_untyped_text(fields: &FieldProfiles) -> Result<(), CsvError> {
-    let text_example =
-        |field: &FieldProfile| Some((field.name.clone(), field.untyped_text()?.clone()));
-    match fields.profiles.iter().find_map(text_example) {
-        Some((column, cell)) => Err(CsvError::TagOrField { column, cell }),
-        None => Ok(()),
+    for field in &fields.profiles {
+        let Some(text) = field.untyped_text() else {
+            continue;
+        };
+
+        let column = field.name.clone();
+        return Err(match field.number_with_sign() {
+            Some(cell) if normalize_accounting(&cell.value).is_none() => CsvError::UnitOrText {
+                column,
+                cell: cell.clone(),
+            },
+            // The usual advice would make a series of each time of day.
+            _ if is_time_of_day(&text.value) => CsvError::TimeOfDayOrField {
+                column,
+                cell: text.clone(),
+                time: None,
+            },
+            _ => CsvError::TagOrField {
+                column,
+                cell: text.clone(),
+            },
+        });
     }
+    Ok(())
 }

@@ -1,5 +1,6 @@
 //! Assigns a role to each column below a header.
 
+use std::borrow::Cow;
 use std::collections::{HashMap, HashSet};
 
 use points::FieldType;
@@ -16,6 +17,8 @@ const TIME_NAMES: [&str; 6] = [
     "date_time",
     "_time",
 ];
+
+const NO_BREAK_SPACES: [char; 3] = ['\u{a0}', '\u{2007}', '\u{202f}'];
 
 const UNNAMED_COLUMN_NOTE: &str = "a column without a name is stored under its position, such as column_1; use --columns to name or skip it";
 const DUPLICATE_NAME_NOTE: &str = "several columns have the same name; the later ones are stored with the suffixes _2, _3 and so on";
@@ -86,7 +89,7 @@ pub(super) enum TemplatePart {
 /// The columns of the rows below one header.
 #[derive(Debug, Default)]
 pub(super) struct CsvTable {
-    /// The columns of the file, followed by those that annotations add.
+    /// The columns of the file, followed by those that annotations and options add.
     pub(super) columns: Vec<CsvColumn>,
     /// The number of columns in the file.
     pub(super) width: usize,
@@ -155,6 +158,7 @@ impl CsvTable {
         }
         apply_roles(&mut columns, &names, options)?;
         apply_types(&mut columns, &names, options)?;
+        add_constant_tags(&mut columns, &names, options)?;
 
         if columns.iter().any(|column| {
             column.name == "time" && matches!(column.role, ColumnRole::Tag | ColumnRole::Field)
@@ -302,22 +306,64 @@ pub(crate) fn is_time_name(name: &str) -> bool {
         .any(|time_name| time_name.eq_ignore_ascii_case(name))
 }
 
-/// Finds the column that an option names. The match ignores case, unless several column names differ only in case.
+/// Replaces no-break spaces, which look like any other.
+pub(super) fn with_plain_spaces(text: &str) -> Cow<'_, str> {
+    if text.is_ascii() {
+        return text.into();
+    }
+    text.replace(NO_BREAK_SPACES, " ").into()
+}
+
+/// Finds the column that an option names. The match ignores case and the kind of spaces, unless several column names
+/// differ only in that.
 pub(super) fn find_column(names: &[String], target: &str) -> Option<usize> {
     let target = target.trim();
-    let case_insensitive_match = || {
-        let target = target.to_lowercase();
-        let mut matches = (0..names.len()).filter(|index| names[*index].to_lowercase() == target);
+    let only_match = |simplify: fn(&str) -> String| {
+        let target = simplify(target);
+        let mut matches = (0..names.len()).filter(|index| simplify(&names[*index]) == target);
         let first = matches.next()?;
-        if matches.next().is_some() {
-            return None;
-        }
-        Some(first)
+        matches.next().is_none().then_some(first)
     };
+
     names
         .iter()
         .position(|name| name == target)
-        .or_else(case_insensitive_match)
+        .or_else(|| only_match(str::to_lowercase))
+        .or_else(|| only_match(|name| with_plain_spaces(name).to_lowercase()))
+}
+
+/// The key and the value, if an item of the option `tags` has the form `key=value`.
+pub(super) fn constant_tag(item: &str) -> Option<(&str, &str)> {
+    let (key, value) = item.split_once('=')?;
+    Some((key.trim(), value.trim())).filter(|(key, value)| !key.is_empty() && !value.is_empty())
+}
+
+/// Adds a column for each `key=value` among the tags, unless that is the name of a column.
+fn add_constant_tags(
+    columns: &mut Vec<CsvColumn>,
+    names: &[String],
+    options: &CsvOptions,
+) -> Result<(), CsvError> {
+    for item in options.tags.iter().flatten() {
+        let Some((key, value)) = constant_tag(item).filter(|_| find_column(names, item).is_none())
+        else {
+            continue;
+        };
+
+        if columns
+            .iter()
+            .any(|column| column.name == key && column.role != ColumnRole::Skipped)
+        {
+            let reason = "a column or another tag has that name; choose another key, or leave the column out with --ignore";
+            return Err(CsvError::invalid_option("tags", item, reason));
+        }
+        columns.push(CsvColumn {
+            is_declared: true,
+            default: value.to_string(),
+            ..CsvColumn::new(key, ColumnRole::Tag)
+        });
+    }
+    Ok(())
 }
 
 fn find_time_columns(

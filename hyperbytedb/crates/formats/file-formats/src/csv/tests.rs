@@ -5,9 +5,11 @@ mod dialects;
 mod overwrites;
 mod preview;
 mod round_trip;
+mod split_times;
 mod surprises;
 mod tables;
 mod times;
+mod units;
 
 use std::io::BufReader;
 
@@ -130,6 +132,9 @@ fn options(text: &str) -> CsvOptions {
                 });
             }
             "accounting" => options.accounting = true,
+            "strip-units" => options.strips_units = true,
+            "fields" => options.fields = list(),
+            "ignore" => options.ignore = list(),
             "missing" => options.missing = list(),
             "types" => {
                 options.types = list()

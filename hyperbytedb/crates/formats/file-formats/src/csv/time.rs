@@ -16,6 +16,7 @@ use points::calendar::{DAY_NS, HOUR_NS};
 
 use super::CsvError;
 use super::number::is_digits;
+use super::table::with_plain_spaces;
 pub(super) use date::DateOrder;
 use date::{parse_compact, parse_date_time};
 pub(super) use detection::{TimeDetector, TimeParser, Timeline};
@@ -83,7 +84,7 @@ impl TimeFormat {
             "dmy" => Self::Date(DateOrder::Dmy),
             "mdy" => Self::Date(DateOrder::Mdy),
             _ => {
-                let pattern = TimePattern::from_option(text);
+                let pattern = TimePattern::from_option(&with_plain_spaces(text));
                 Self::Pattern(
                     pattern
                         .map_err(|reason| CsvError::invalid_option("time-format", text, reason))?,

@@ -157,16 +157,22 @@ fn parse_as(text: &str, field_type: FieldType, notation: NumberNotation) -> Pars
     if field_type == FieldType::String {
         return Ok(Some(FieldValue::String(text)));
     }
-    let text = text.trim();
-    let negative_form = notation
-        .accounting
-        .then(|| normalize_accounting(text))
-        .flatten();
-    parse_number(
-        negative_form.as_deref().unwrap_or(text),
-        field_type,
-        notation.mark,
-    )
+    notation.parse(text.trim(), field_type)
+}
+
+impl NumberNotation {
+    /// Parses a value of any type except string.
+    pub(super) fn parse(self, text: &str, field_type: FieldType) -> ParsedValue<'static> {
+        let negative_form = self
+            .accounting
+            .then(|| normalize_accounting(text))
+            .flatten();
+        parse_number(
+            negative_form.as_deref().unwrap_or(text),
+            field_type,
+            self.mark,
+        )
+    }
 }
 
 /// Parses a value of any type except string.

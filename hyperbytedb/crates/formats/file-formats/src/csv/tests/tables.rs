@@ -69,7 +69,10 @@ fn error_for_ambiguous_file_suggests_the_option_that_resolves_it() {
             "time,v\n2026-01-30,1.250\n2026-01-31,\"1,5\"\n",
             "--decimal .",
         ),
-        ("date,time,v\n2026-01-31,12:00,1\n", "date, time, v"),
+        (
+            "date,time,v\n2026-01-31,2026-01-31 12:00,1\n",
+            "date, time, v",
+        ),
         (
             "Time,Value,Time,Value\n2026-01-31,1,2026-02-01,2\n",
             "several columns",

@@ -1,0 +1,146 @@
+//! Converts a sheet of an Excel workbook (`.xlsx`) to CSV, so that all options and checks of CSV apply to it.
+//!
+//! Any writer can upload a workbook to a node, and a few kilobytes of it can describe gigabytes. So [`package`] measures
+//! all that `calamine` would keep in memory before that sees the file, and the cells are read one by one.
+
+mod cell;
+mod limits;
+mod package;
+mod sheet;
+
+#[cfg(test)]
+mod tests;
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::sync::{Mutex, PoisonError};
+
+use calamine::{DataRef, Reader, SheetType, Xlsx, XlsxError};
+use thiserror::Error;
+
+pub use limits::{Excess, WorkbookLimits};
+use package::CheckedPackage;
+pub use sheet::ConvertedSheet;
+
+use crate::csv::{excerpt, shell_quote};
+
+const SHOWN_SHEETS: usize = 20;
+
+/// A process converts one workbook at a time, so that the limits hold for all uploads together.
+static CONVERSION: Mutex<()> = Mutex::new(());
+
+type Workbook = Xlsx<CheckedPackage>;
+
+/// Why a workbook cannot be imported.
+#[derive(Debug, Error)]
+pub enum WorkbookError {
+    #[error(
+        "the workbook cannot be read ({0}); open it in a spreadsheet, and save it again as .xlsx"
+    )]
+    Unreadable(String),
+    #[error("{excess}; {advice}")]
+    TooLarge {
+        excess: Excess,
+        advice: &'static str,
+    },
+    #[error(
+        "cannot use a temporary file for the workbook: {0}; set TMPDIR to a directory with free space"
+    )]
+    TemporaryFile(io::Error),
+    #[error("the workbook has no cells with values")]
+    Empty,
+    #[error("several sheets have data; choose one with {}", list_choices(.0))]
+    SeveralSheets(Vec<String>),
+    #[error("the workbook has no sheet {name:?}; choose one with {}", list_choices(.sheets))]
+    UnknownSheet { name: String, sheets: Vec<String> },
+}
+
+impl WorkbookError {
+    fn unreadable(cause: impl ToString) -> Self {
+        Self::Unreadable(excerpt(&cause.to_string()))
+    }
+}
+
+impl From<XlsxError> for WorkbookError {
+    fn from(error: XlsxError) -> Self {
+        Self::unreadable(error)
+    }
+}
+
+fn list_choices(sheets: &[String]) -> String {
+    let choices: Vec<String> = sheets
+        .iter()
+        .take(SHOWN_SHEETS)
+        .map(|name| format!("--sheet {}", shell_quote(name)))
+        .collect();
+    choices.join(" or ")
+}
+
+/// Writes a sheet to `csv`. Without a name, it is the only sheet that has data.
+///
+/// # Errors
+/// When the file is no intact workbook, exceeds a limit, or the sheet is unknown.
+pub fn convert_sheet(
+    file: File,
+    sheet: Option<&str>,
+    limits: &WorkbookLimits,
+    csv: &mut dyn Write,
+) -> Result<ConvertedSheet, WorkbookError> {
+    let _only_conversion = CONVERSION.lock().unwrap_or_else(PoisonError::into_inner);
+
+    let mut workbook = Xlsx::new(package::check(file, limits)?)?;
+    let name = choose_sheet(&mut workbook, sheet)?;
+    sheet::write_csv(&mut workbook, &name, limits, csv)
+}
+
+fn choose_sheet(workbook: &mut Workbook, wanted: Option<&str>) -> Result<String, WorkbookError> {
+    let sheets: Vec<String> = workbook
+        .sheets_metadata()
+        .iter()
+        .filter(|sheet| sheet.typ == SheetType::WorkSheet)
+        .map(|sheet| sheet.name.clone())
+        .collect();
+    if sheets.is_empty() {
+        return Err(WorkbookError::unreadable("it has no worksheet"));
+    }
+
+    if let Some(name) = wanted {
+        // As in Excel, names differ in more than their case.
+        let is_wanted = |sheet: &&String| sheet.to_lowercase() == name.to_lowercase();
+        let found = sheets.iter().find(is_wanted).cloned();
+        return found.ok_or_else(|| WorkbookError::UnknownSheet {
+            name: name.to_string(),
+            sheets,
+        });
+    }
+
+    let mut with_data = Vec::new();
+    for name in sheets {
+        if has_data(workbook, &name)? {
+            with_data.push(name);
+        }
+    }
+    if with_data.len() > 1 {
+        return Err(WorkbookError::SeveralSheets(with_data));
+    }
+    with_data.pop().ok_or(WorkbookError::Empty)
+}
+
+fn has_data(workbook: &mut Workbook, sheet: &str) -> Result<bool, XlsxError> {
+    let mut cells = workbook.worksheet_cells_reader(sheet)?;
+    while let Some(cell) = cells.next_cell()? {
+        if !is_blank(cell.get_value()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+fn is_blank(value: &DataRef<'_>) -> bool {
+    match value {
+        DataRef::Empty => true,
+        DataRef::String(text) => text.trim().is_empty(),
+        DataRef::SharedString(text) => text.trim().is_empty(),
+        _ => false,
+    }
+}

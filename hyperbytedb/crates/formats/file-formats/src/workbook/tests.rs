@@ -1,0 +1,371 @@
+//! Tests workbooks that are put together from their XML.
+
+use std::io::{Cursor, Seek};
+
+use proptest::prelude::*;
+use zip::write::SimpleFileOptions;
+use zip::{CompressionMethod, ZipWriter};
+
+use super::*;
+use crate::csv::{CsvSource, DecimalMark};
+use crate::{CsvOptions, CsvPlan};
+
+const RELATIONSHIPS: &str = "http://schemas.openxmlformats.org/officeDocument/2006/relationships";
+/// 2026-01-31T12:00:00Z, in nanoseconds, and its day as a serial number.
+const NOON: i64 = 1_769_860_800_000_000_000;
+const DAY: f64 = 46_053.0;
+
+const SMALL: WorkbookLimits = WorkbookLimits {
+    unpacked_bytes: 2 << 20,
+    string_bytes: 200_000,
+    definition_bytes: 1 << 20,
+    csv_bytes: 1 << 20,
+    cells: 10_000,
+    ..WorkbookLimits::UPLOAD
+};
+
+/// The parts of a workbook. Style 1 is a date, and style 2 a time of day.
+#[derive(Default)]
+struct Book {
+    sheets: Vec<String>,
+    strings: String,
+    styles: String,
+    properties: String,
+    more_sheets: String,
+}
+
+impl Book {
+    fn with_rows(rows: &[Vec<String>]) -> Self {
+        let rows = rows
+            .iter()
+            .map(|cells| format!("<row>{}</row>", cells.concat()));
+        Self::with_sheet(rows.collect())
+    }
+
+    fn with_sheet(sheet: String) -> Self {
+        Self {
+            sheets: vec![sheet],
+            ..Self::default()
+        }
+    }
+
+    fn parts(&self) -> Vec<(String, String)> {
+        let mut parts = Vec::new();
+        let mut sheets = String::new();
+        let mut links = String::new();
+        for (index, rows) in self.sheets.iter().enumerate() {
+            sheets += &format!(r#"<sheet name="S{index}" r:id="r{index}"/>"#);
+            links += &format!(
+                r#"<Relationship Id="r{index}" Type="{RELATIONSHIPS}/worksheet" Target="{index}.xml"/>"#
+            );
+            parts.push((
+                format!("xl/{index}.xml"),
+                format!("<worksheet><sheetData>{rows}</sheetData></worksheet>"),
+            ));
+        }
+
+        let Self {
+            strings,
+            styles,
+            properties,
+            more_sheets,
+            ..
+        } = self;
+        let root = format!(
+            r#"<Relationship Id="r" Type="{RELATIONSHIPS}/officeDocument" Target="xl/workbook.xml"/>"#
+        );
+        let formats =
+            r#"<cellXfs><xf numFmtId="0"/><xf numFmtId="22"/><xf numFmtId="20"/></cellXfs>"#;
+        let others = [
+            (
+                "_rels/.rels",
+                format!("<Relationships>{root}</Relationships>"),
+            ),
+            (
+                "xl/_rels/workbook.xml.rels",
+                format!("<Relationships>{links}</Relationships>"),
+            ),
+            (
+                "xl/workbook.xml",
+                format!("<workbook>{properties}<sheets>{sheets}{more_sheets}</sheets></workbook>"),
+            ),
+            (
+                "xl/sharedStrings.xml",
+                format!(r#"<sst uniqueCount="4000000000">{strings}</sst>"#),
+            ),
+            (
+                "xl/styles.xml",
+                format!("<styleSheet>{styles}{formats}</styleSheet>"),
+            ),
+            (
+                "customXml/item1.xml",
+                "<other><unclosed></other>".to_string(),
+            ),
+        ];
+        parts.extend(others.map(|(name, xml)| (name.to_string(), xml)));
+        parts
+    }
+
+    fn pack(&self) -> Vec<u8> {
+        pack(&self.parts())
+    }
+}
+
+fn pack(parts: &[(String, String)]) -> Vec<u8> {
+    let mut archive = ZipWriter::new(Cursor::new(Vec::new()));
+    let options = SimpleFileOptions::default().compression_method(CompressionMethod::Deflated);
+    for (name, xml) in parts {
+        archive.start_file(name, options).unwrap();
+        archive.write_all(xml.as_bytes()).unwrap();
+    }
+    archive.finish().unwrap().into_inner()
+}
+
+fn text(text: &str) -> String {
+    format!(r#"<c t="inlineStr"><is><t>{text}</t></is></c>"#)
+}
+
+fn number(style: u8, number: f64) -> String {
+    format!(r#"<c s="{style}"><v>{number}</v></c>"#)
+}
+
+fn convert(bytes: &[u8], sheet: Option<&str>) -> Result<(Vec<u8>, ConvertedSheet), WorkbookError> {
+    let mut file = tempfile::tempfile().unwrap();
+    file.write_all(bytes).unwrap();
+    file.rewind().unwrap();
+
+    let mut csv = Vec::new();
+    let sheet = convert_sheet(file, sheet, &SMALL, &mut csv)?;
+    Ok((csv, sheet))
+}
+
+/// The line protocol, with a comment for each rejected row.
+fn import(book: &Book, mut options: CsvOptions) -> String {
+    let (csv, sheet) = convert(&book.pack(), None).unwrap();
+    options.set_sheet(sheet.shape);
+    options.measurement = Some("m".to_string());
+    options.tags.get_or_insert_default();
+
+    let open = || Ok(Box::new(csv.as_slice()) as CsvSource<'_>);
+    let plan = CsvPlan::new(&open, &options).unwrap();
+    let mut points = plan.points(open().unwrap()).unwrap();
+    let mut lines = Vec::new();
+    while let Some((line, result)) = points.next(&mut lines).unwrap() {
+        if result.is_err() {
+            writeln!(lines, "# {line}").unwrap();
+        }
+    }
+    String::from_utf8(lines).unwrap()
+}
+
+#[test]
+fn cells_give_their_values_whatever_notation_the_texts_have() {
+    let header = ["time", "sum", "code", "written", "on", "error"]
+        .map(text)
+        .to_vec();
+    let book = Book::with_rows(&[
+        header,
+        vec![
+            number(1, DAY + 0.5 + 1.2504 / 86_400.0),
+            "<c><f>A1+B1</f><v>1.234</v></c>".to_string(),
+            text("007"),
+            text("1,5"),
+            r#"<c t="b"><v>1</v></c>"#.to_string(),
+            r#"<c t="e"><v>#DIV/0!</v></c>"#.to_string(),
+        ],
+        vec![number(1, DAY + 0.5), number(0, 1e-7), text("12")],
+    ]);
+
+    for decimal in [None, Some(DecimalMark::Comma)] {
+        let options = CsvOptions {
+            decimal,
+            ..CsvOptions::default()
+        };
+        let lines = import(&book, options);
+        let first = format!(
+            "m sum=1.234,code=\"007\",written=1.5,on=true {}\n",
+            NOON + 1_250_000_000
+        );
+        assert!(lines.starts_with(&first), "{lines}");
+        assert!(
+            lines.ends_with(&format!(",code=\"12\" {NOON}\n")),
+            "{lines}"
+        );
+    }
+
+    let (_, sheet) = convert(&book.pack(), None).unwrap();
+    assert!(sheet.note.unwrap().contains(r##""#DIV/0!" (line 2)"##));
+}
+
+#[test]
+fn dates_from_1900_and_from_1904_are_combined_with_their_times_in_the_given_zone() {
+    for (properties, day) in [("", DAY), (r#"<workbookPr date1904="1"/>"#, DAY - 1462.0)] {
+        let book = Book {
+            properties: properties.to_string(),
+            ..Book::with_rows(&[
+                ["Datum", "Uhrzeit", "v"].map(text).to_vec(),
+                vec![number(1, day), number(2, 13.0 / 24.0), number(0, 1.0)],
+                vec![number(1, day), number(2, 1.0), number(0, 2.0)],
+            ])
+        };
+        let options = CsvOptions {
+            zone: Some("Europe/Berlin".to_string()),
+            ..CsvOptions::default()
+        };
+
+        let midnight = NOON + 11 * 3_600_000_000_000;
+        assert_eq!(
+            import(&book, options),
+            format!("m v=1 {NOON}\nm v=2 {midnight}\n")
+        );
+    }
+}
+
+#[test]
+fn rejected_row_has_its_number_despite_empty_rows_and_line_breaks() {
+    let sheet = format!(
+        r#"<row r="2">{}</row><row r="4"><c r="B4"/>{}{}</row><row><c r="C5" s="1"><v>46053.5</v></c>{}</row>
+        <row r="9"><c r="B9"/>{}{}</row>"#,
+        text("A\ntitle"),
+        text("time"),
+        text("net\nuse"),
+        text("a\n&quot;b"),
+        text("Total 1"),
+        text("c")
+    );
+
+    let lines = import(&Book::with_sheet(sheet), CsvOptions::default());
+
+    assert_eq!(lines, format!("m net\\ use=\"a\n\\\"b\" {NOON}\n# 9\n"));
+}
+
+#[test]
+fn only_sheet_with_data_is_chosen_and_several_need_a_name() {
+    let filled = |name: &str| format!("<row>{}</row>", text(name));
+    let mut book = Book {
+        sheets: vec![r#"<row><c s="1"/></row>"#.to_string(), filled("a")],
+        ..Book::default()
+    };
+    assert_eq!(convert(&book.pack(), None).unwrap().0, b"\"a\"\n");
+
+    book.sheets.push(filled("b"));
+    let refusal = |sheet| convert(&book.pack(), sheet).unwrap_err().to_string();
+    assert!(refusal(None).ends_with("--sheet 'S1' or --sheet 'S2'"));
+    assert!(refusal(Some("S3")).contains("--sheet 'S0' or"));
+    assert_eq!(convert(&book.pack(), Some("s2")).unwrap().0, b"\"b\"\n");
+}
+
+#[test]
+fn workbook_past_a_limit_is_refused_with_that_limit() {
+    let cell = |place: &str| format!(r#"<c r="{place}"><v>1</v></c>"#);
+    let long_font = format!(
+        r#"<fonts><font><name val="{}"/></font></fonts>"#,
+        "x".repeat(50_000)
+    );
+    let repeated_string = Book {
+        strings: format!("<si><t>{}</t></si>", "x".repeat(100_000)),
+        ..Book::with_sheet(r#"<c t="s"><v>0</v></c>"#.repeat(20))
+    };
+    let many_strings = Book {
+        strings: "<si/>".repeat(10_000),
+        ..Book::default()
+    };
+    let copied_font = Book {
+        styles: format!(
+            "{long_font}<cellXfs>{}</cellXfs>",
+            r#"<xf fontId="0"/>"#.repeat(30)
+        ),
+        ..Book::default()
+    };
+    let shared_cells = Book {
+        more_sheets: (0..20)
+            .map(|index| format!(r#"<sheet name="{index}" r:id="r0"/>"#))
+            .collect(),
+        ..Book::with_sheet(String::new())
+    };
+    let sparse: String = (1..20).map(|row| cell(&format!("ZZ{row}"))).collect();
+
+    for (book, message) in [
+        (
+            Book::with_sheet(cell("A1") + &cell("XFD1048576")),
+            "2000 columns",
+        ),
+        (Book::with_sheet(sparse), "10000 cells"),
+        (Book::with_sheet(cell("B1") + &cell("A1")), "out of order"),
+        (
+            Book::with_sheet("<row/>".repeat(400_000)),
+            "unpacks to more",
+        ),
+        (Book::with_sheet("<a>".repeat(100)), "nested too deeply"),
+        (
+            Book::with_sheet(text(&"a&amp;".repeat(200_000))),
+            "a cell or another item",
+        ),
+        (repeated_string, "MiB of text"),
+        (many_strings, "shared strings"),
+        (copied_font, "styles and names"),
+        (shared_cells, "share their cells"),
+    ] {
+        let error = convert(&book.pack(), None).unwrap_err().to_string();
+        assert!(error.contains(message), "{message}: {error}");
+    }
+}
+
+#[test]
+fn archive_that_understates_a_size_is_refused() {
+    let book = Book::with_sheet(format!("<!--{}-->", " ".repeat(1000)).repeat(3000));
+    let size = u32::try_from(book.parts()[0].1.len())
+        .unwrap()
+        .to_le_bytes();
+    let mut bytes = book.pack();
+    while let Some(offset) = bytes.windows(4).position(|window| window == size) {
+        bytes[offset..offset + 4].copy_from_slice(&100_u32.to_le_bytes());
+    }
+
+    let error = convert(&bytes, None).unwrap_err();
+
+    assert!(
+        matches!(
+            error,
+            WorkbookError::TooLarge { .. } | WorkbookError::Unreadable(_)
+        ),
+        "{error}"
+    );
+}
+
+#[test]
+fn archive_with_too_many_parts_or_too_long_a_list_of_them_is_refused() {
+    for (count, name_bytes, message) in [(5001, 4, "5000 parts"), (80, 60_000, "cannot be read")] {
+        let mut archive = ZipWriter::new(tempfile::tempfile().unwrap());
+        let options = SimpleFileOptions::default().compression_method(CompressionMethod::Stored);
+        for index in 0..count {
+            archive
+                .start_file(format!("{index:name_bytes$}"), options)
+                .unwrap();
+        }
+
+        let checked = package::check(archive.finish().unwrap(), &WorkbookLimits::UPLOAD);
+
+        let error = checked.err().unwrap().to_string();
+        assert!(error.contains(message), "{error}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn workbook_with_a_changed_part_is_converted_or_refused_without_a_panic(
+        part in 0_usize..6,
+        start in any::<prop::sample::Index>(),
+        length in 0_usize..12,
+        inserted in "[-<>/\"=&#0-9a-fE ]{0,6}",
+    ) {
+        let mut parts = Book::with_rows(&[vec![text("a"), number(1, DAY), number(2, -0.5)]]).parts();
+        let xml = &mut parts[part].1;
+        let start = start.index(xml.len());
+        xml.replace_range(start..xml.len().min(start + length), &inserted);
+
+        if let Ok((csv, _)) = convert(&pack(&parts), None) {
+            prop_assert!(csv.ends_with(b"\n"));
+        }
+    }
+}
