@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use auth::Identity;
 use hyper::HeaderMap;
-use hyper::header::{HeaderName, HeaderValue, USER_AGENT};
+use hyper::header::{AUTHORIZATION, HeaderValue, USER_AGENT};
 use parking_lot::Mutex;
 use services::clients::{ClientList, Listing, Problem, Protocol, Receipt, Sender, SenderLogin};
 use services::monitor::metrics::WriteRefusal;
@@ -23,7 +23,7 @@ use super::common::request::{HttpRequest, RequestParameters};
 use super::common::response::HttpResponse;
 use super::route_table::{Route, RouteAction};
 
-static FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
+const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// An extension of the response to a refused request whose credentials were accepted.
 #[derive(Debug, Clone)]
@@ -45,16 +45,35 @@ pub fn protocol(action: RouteAction) -> Option<Protocol> {
     }
 }
 
-/// The last address in `X-Forwarded-For`, which the nearest proxy has added.
-#[must_use]
-pub fn forwarded_for(headers: &HeaderMap) -> Option<IpAddr> {
-    let list = headers
-        .get_all(&FORWARDED_FOR)
-        .iter()
-        .next_back()?
-        .to_str()
-        .ok()?;
-    list.rsplit(',').next()?.trim().parse().ok()
+/// The headers that describe a sender.
+#[derive(Default)]
+pub struct SenderHeaders<'a> {
+    pub agent: Option<&'a HeaderValue>,
+    /// The last address in `X-Forwarded-For`, which the nearest proxy has added.
+    pub forwarded_for: Option<IpAddr>,
+    pub has_authorization: bool,
+}
+
+impl<'a> SenderHeaders<'a> {
+    /// One pass over the few headers of a write costs less than looking each of these up.
+    #[must_use]
+    pub fn find(headers: &'a HeaderMap) -> Self {
+        let mut found = Self::default();
+        for (name, value) in headers {
+            if name == USER_AGENT {
+                found.agent = Some(value);
+            } else if name == AUTHORIZATION {
+                found.has_authorization = true;
+            } else if name.as_str() == FORWARDED_FOR {
+                found.forwarded_for = last_address(value);
+            }
+        }
+        found
+    }
+}
+
+fn last_address(list: &HeaderValue) -> Option<IpAddr> {
+    list.to_str().ok()?.rsplit(',').next()?.trim().parse().ok()
 }
 
 /// What a request says of its sender before it is authenticated.
@@ -96,8 +115,13 @@ impl<'a> SenderHead<'a> {
     }
 }
 
-/// A write that has got 401 for having no credentials, and the time of that.
-type ChallengedWrite = (Sender<'static>, i64);
+/// A write that has got 401 for having no credentials.
+struct ChallengedWrite {
+    sender: Sender<'static>,
+    time_ns: i64,
+    /// Whether the metrics have it as a refusal already.
+    is_counted: bool,
+}
 
 /// The list of clients, and the writes of which it is not yet known whether they have failed.
 pub struct ClientWrites {
@@ -138,10 +162,11 @@ impl ClientWrites {
             return;
         }
 
+        let headers = SenderHeaders::find(&request.headers);
         let head = SenderHead {
             address: request.address,
-            forwarded_for: forwarded_for(&request.headers),
-            agent: request.headers.get(USER_AGENT),
+            forwarded_for: headers.forwarded_for,
+            agent: headers.agent,
             parameters: &request.parameters,
         };
         let sender = head.into_sender(route, protocol, (&request.identity).into());
@@ -154,8 +179,12 @@ impl ClientWrites {
     }
 
     /// Notes a write without credentials, which fails only if it does not return with them.
-    pub fn add_challenge(&self, request: &impl Hash, sender: &Sender<'_>) {
-        let write = (sender.to_kept(), self.engine.now_ns());
+    pub fn add_challenge(&self, request: &impl Hash, sender: &Sender<'_>, is_counted: bool) {
+        let write = ChallengedWrite {
+            sender: sender.to_kept(),
+            time_ns: self.engine.now_ns(),
+            is_counted,
+        };
         let failed = self.challenges.lock().add(request, write, Instant::now());
         self.record_unanswered(failed);
     }
@@ -167,10 +196,14 @@ impl ClientWrites {
     }
 
     fn record_unanswered(&self, failed: Vec<ChallengedWrite>) {
-        for (sender, time_ns) in failed {
-            WriteRefusal::ClientError.count();
+        for write in failed {
+            if !write.is_counted {
+                WriteRefusal::ClientError.count();
+            }
+
             let receipt = Receipt::refusal(Problem::MissingCredentials, 0);
-            self.list.record(&sender, &receipt, time_ns, &self.engine);
+            self.list
+                .record(&write.sender, &receipt, write.time_ns, &self.engine);
         }
     }
 

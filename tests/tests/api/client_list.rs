@@ -80,16 +80,23 @@ fn each_problem_is_named_with_its_client_and_no_secret_reaches_the_list_or_the_l
     set_up_users(client);
     let [active, inactive] = ["active", "inactive"].map(|status| create_token(client, status));
     let [token, inactive] = [&active, &inactive].map(|token| token["token"].as_str().unwrap());
-    write(client, "healthy", token, "/write?db=d", "m,t=a v=1");
+    write(
+        client,
+        "healthy",
+        token,
+        "/write?db=d",
+        "m,t=a v=1\nold v=true 1",
+    );
 
     let in_seconds = format!("m v=1 {}", now_seconds());
+    let conflicting_in_seconds = format!("old v=1 {}", now_seconds());
     let ahead = format!("m v=1 {}", now_seconds() + 7200);
     let too_fine = format!("m v=1 {}000", now_seconds());
     let too_large = "m v=1\n".repeat(400);
     let too_many = "m v=1\n".repeat(6);
     let token_as_bucket = format!("/api/v2/write?bucket={token}");
     #[rustfmt::skip]
-    let cases: [(&str, &str, &str, u16, &str, &str); 19] = [
+    let cases: [(&str, &str, &str, u16, &str, &str); 20] = [
         ("hushed:hush", "/write?db=d", "m v=1", 401, "wrong_password", "password"),
         ("hush", "/api/v2/write?bucket=d", "m v=1", 401, "unknown_token", "revoked"),
         (inactive, "/api/v2/write?bucket=d", "m v=1", 403, "inactive_token", "inactive"),
@@ -104,6 +111,7 @@ fn each_problem_is_named_with_its_client_and_no_secret_reaches_the_list_or_the_l
         ("root:pw", "/api/v3/write_lp?db=d", "m v=\"hush\"", 400, "type_conflict", "float"),
         (token, "/api/v2/write?bucket=d/week", "m v=1 1500000000000000000", 422, "expired_points", "week"),
         ("root:pw", "/write?db=d&rp=week", &in_seconds, 400, "wrong_precision", "has rejected them"),
+        ("root:pw", "/write?db=d", &conflicting_in_seconds, 400, "type_conflict", "boolean"),
         ("root:pw", "/write?db=d&precision=s", &too_fine, 400, "wrong_precision", "precision=ms"),
         ("root:pw", "/write?db=d&precision=s", &ahead, 204, "times_ahead", "2h0m0s"),
         ("root:pw", "/write?db=d", "m,t=hush v=1", 400, "limit", "max_tag_values_per_measurement"),
@@ -163,7 +171,7 @@ fn each_problem_is_named_with_its_client_and_no_secret_reaches_the_list_or_the_l
 }
 
 #[test]
-fn write_that_returns_with_its_credentials_has_no_problem_and_a_limit_finds_its_known_client() {
+fn write_that_returns_with_its_credentials_has_no_problem_and_a_limit_blames_no_other_user() {
     let sandbox = Sandbox::new().with("auth", "enabled", "true").with(
         "server",
         "max_body_size_bytes",
@@ -185,11 +193,24 @@ fn write_that_returns_with_its_credentials_has_no_problem_and_a_limit_finds_its_
         "/write?db=d",
         &"m v=1\n".repeat(400),
     );
-    let listed = entry(client, "wget");
+    let listed: Vec<Value> = entries(client, "agent", "wget")
+        .iter()
+        .map(|entry| json!([entry["user"], entry["problem"]["kind"]]))
+        .collect();
     assert_eq!(
-        json!([listed["user"], listed["problem"]["kind"]]),
-        json!(["root", "body_too_large"])
+        listed,
+        [json!([null, "body_too_large"]), json!(["root", null])]
     );
+
+    let chunked = [("User-Agent", "urllib"), ("Transfer-Encoding", "chunked")];
+    for (login, status) in [(&[][..], 401), (&[ADMIN][..], 204)] {
+        let headers = [&chunked[..], login].concat();
+        let reply = client
+            .send("POST", "/write?db=d", &headers, "m v=1")
+            .unwrap();
+        assert_eq!(reply.status, status);
+    }
+    assert_eq!(entry(client, "urllib")["problem"], Value::Null);
 
     // Once the queue of open challenges is full, the oldest counts as failed without a wait.
     for _ in 0..1025 {
@@ -246,13 +267,13 @@ fn senders_that_share_a_batch_of_a_listener_get_only_their_own_problems() {
         .with("udp", "enabled", "true")
         .with("udp", "database", "\"d\"")
         .with("udp", "bind_address", "\"127.0.0.1:0\"")
-        .with("udp", "batch_size", "5")
+        .with("udp", "batch_size", "7")
         .with("udp", "batch_timeout", "\"1h\"")
         .with_sections("[[graphite]]\nenabled = true\nbind_address = \"127.0.0.1:0\"\n");
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d WITH DURATION 7d");
-    client.write("d", "m v=1");
+    client.write("d", "m v=1\nn v=1");
 
     let in_seconds = format!("m v=1 {}", now_seconds());
     let senders = [
@@ -268,6 +289,8 @@ fn senders_that_share_a_batch_of_a_listener_get_only_their_own_problems() {
             json!([0, 1, "expired_points"]),
         ),
         ("127.0.0.5", &in_seconds, json!([0, 1, "wrong_precision"])),
+        ("127.0.0.6", "n,s=a v=1i", json!([0, 1, "type_conflict"])),
+        ("127.0.0.7", "n,s=b v=1", json!([1, 0, null])),
     ];
     for (address, lines, _) in &senders {
         let socket = UdpSocket::bind((*address, 0)).unwrap();
@@ -295,4 +318,12 @@ fn senders_that_share_a_batch_of_a_listener_get_only_their_own_problems() {
         entries(client, "database", "graphite").pop()
     });
     assert_eq!(entry["problem"]["kind"], "wrong_port");
+
+    let mut graphite = TcpStream::connect(node.listener_addresses("Graphite")[0]).unwrap();
+    writeln!(graphite, "a.b 1 {}000", now_seconds()).unwrap();
+    wait::until("the advice is about the unit", TIMEOUT, || {
+        entries(client, "database", "graphite")
+            .pop()
+            .filter(|entry| entry["problem"]["advice"] == "Let the client send seconds.")
+    });
 }

@@ -190,6 +190,17 @@ function Chart(props: DataProps): JSX.Element {
 }
 
 export function View(props: ViewProps): JSX.Element {
+  const warnings = new Set(props.answers.flatMap(({ results }) => results).flatMap(({ messages }) => messages))
+
+  return (
+    <>
+      <Drawing {...props} />
+      <Remark texts={[...warnings]} />
+    </>
+  )
+}
+
+function Drawing(props: ViewProps): JSX.Element {
   const { cell, answers } = props
   const results = useMemo(() => answers.flatMap((answer) => answer.results), [answers])
   const tables = useMemo(() => results.map(({ table }) => table), [results])

@@ -1,8 +1,9 @@
 // The query page: finding data, time ranges, drafts, error markers, the history and saved queries.
 import { deepEqual, equal, match, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
-import { button } from '../admin.mjs'
+import { button, field, submit } from '../admin.mjs'
 import { go, isAnswered } from '../browser.mjs'
+import { cellOf, withDashboards } from '../dashboard-page.mjs'
 import { DB, editor, eventually, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
 import { signIn } from '../session.mjs'
 
@@ -155,10 +156,19 @@ export const errors_are_marked_in_the_editor = (browser, node) => {
 
 export const the_warning_of_a_fill_that_invents_use_is_shown = (browser, node) => {
   const test = async (page) => {
-    await run(page, 'SELECT increase(v) FROM m WHERE time > now() - 1d GROUP BY time(1h) fill(previous)')
+    await run(
+      page,
+      "SELECT increase(v) FROM m WHERE time >= '2020-01-31' AND time < '2020-02-01' GROUP BY time(1h) fill(previous)",
+    )
     await page.getByText('increase() with fill(previous) invents use').waitFor()
+
+    await button(page, 'Add to dashboard…').click()
+    await field(page, 'Name of the cell').fill('use')
+    await field(page, 'Name of the new dashboard').fill('Meters')
+    await submit(page, 'Add')
+    await cellOf(page, 'use').getByText('invents use').waitFor()
   }
-  return withExplorer(browser, node, () => write(node, hourly('m')), test)
+  return withDashboards(node, () => withExplorer(browser, node, () => write(node, hourly('m')), test))
 }
 
 export const typed_text_survives_other_pages_and_clicks_in_the_tree = (browser, node) => {

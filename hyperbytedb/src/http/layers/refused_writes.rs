@@ -11,7 +11,7 @@ use std::task::{Context, Poll};
 use daemon::throttle::CauseThrottle;
 use http_server::layers::{ClientAddress, FinishFuture, FinishResponse};
 use hyper::body::Body;
-use hyper::header::{AUTHORIZATION, HeaderValue, USER_AGENT};
+use hyper::header::HeaderValue;
 use hyper::{Method, Request, StatusCode, Uri};
 use metrics::{Counter, counter};
 use parking_lot::Mutex;
@@ -20,7 +20,7 @@ use services::monitor::metrics::{CLIENT_WRITES, WriteRefusal};
 use storage::Engine;
 use tower::{Layer, Service};
 
-use crate::http::client_writes::{self, ClientWrites, Refused, SenderHead};
+use crate::http::client_writes::{self, ClientWrites, Refused, SenderHead, SenderHeaders};
 use crate::http::common::error::ErrorKind;
 use crate::http::common::request::RequestParameters;
 use crate::http::common::response::HttpResponse;
@@ -46,8 +46,6 @@ pub struct PendingRequest {
 struct PendingWrite {
     key: RequestKey,
     has_authorization: bool,
-    forwarded_for: Option<IpAddr>,
-    agent: Option<HeaderValue>,
 }
 
 /// What stays the same when a client repeats a request with its credentials.
@@ -55,18 +53,27 @@ struct PendingWrite {
 struct RequestKey {
     /// `None` on the Unix socket.
     address: Option<IpAddr>,
+    forwarded_for: Option<IpAddr>,
+    agent: Option<HeaderValue>,
     uri: Uri,
     /// `None` for a body that is sent in chunks.
     length: Option<u64>,
 }
 
-impl RequestKey {
+impl PendingWrite {
     fn new(request: &Request<impl Body>) -> Self {
         let address = request.extensions().get::<ClientAddress>();
+        let headers = SenderHeaders::find(request.headers());
+
         Self {
-            address: address.map(|address| address.0),
-            uri: request.uri().clone(),
-            length: request.body().size_hint().exact(),
+            key: RequestKey {
+                address: address.map(|address| address.0),
+                forwarded_for: headers.forwarded_for,
+                agent: headers.agent.cloned(),
+                uri: request.uri().clone(),
+                length: request.body().size_hint().exact(),
+            },
+            has_authorization: headers.has_authorization,
         }
     }
 }
@@ -121,13 +128,7 @@ where
         let may_be_write = request.method() == Method::POST
             && !request.body().is_end_stream()
             && !route_table::has_wal_entries(request.headers());
-        let headers = request.headers();
-        let write = may_be_write.then(|| PendingWrite {
-            key: RequestKey::new(&request),
-            has_authorization: headers.contains_key(AUTHORIZATION),
-            forwarded_for: client_writes::forwarded_for(headers),
-            agent: headers.get(USER_AGENT).cloned(),
-        });
+        let write = may_be_write.then(|| PendingWrite::new(&request));
 
         // This cannot wait for the response, because the body may take longer than a challenge stays open.
         if let Some(write) = write.as_ref().filter(|write| write.has_authorization) {
@@ -172,11 +173,12 @@ impl RefusalLog {
         let refused = response.extensions().get::<Refused>();
         let head = SenderHead {
             address: key.address,
-            forwarded_for: write.forwarded_for,
-            agent: write.agent.as_ref(),
+            forwarded_for: key.forwarded_for,
+            agent: key.agent.as_ref(),
             parameters: &parameters,
         };
-        let sender = head.into_sender(route, protocol, login(refused, response.status()));
+        let login = refused.map_or(SenderLogin::Nobody, |refused| (&refused.identity).into());
+        let sender = head.into_sender(route, protocol, login);
         let kind = response
             .extensions()
             .get()
@@ -185,10 +187,15 @@ impl RefusalLog {
         self.warn(&sender, response.status(), kind);
 
         let has_credentials = write.has_authorization || parameters.get("p").is_some();
-        // Telegraf sends no length, so behind a proxy any healthy agent would pass for the return of a refused one.
-        let is_recognizable = key.length.is_some();
-        if response.status() == StatusCode::UNAUTHORIZED && !has_credentials && is_recognizable {
-            self.clients.add_challenge(key, &sender);
+        if response.status() == StatusCode::UNAUTHORIZED && !has_credentials {
+            // Telegraf sends no length, so behind a proxy any healthy agent would pass for the return of a refused one.
+            // The metrics therefore count it at once. The list would rather miss it than blame a healthy client.
+            let is_counted = key.length.is_none();
+            if is_counted {
+                WriteRefusal::ClientError.count();
+            }
+
+            self.clients.add_challenge(key, &sender, is_counted);
             return;
         }
 
@@ -230,16 +237,6 @@ impl RefusalLog {
             token,
             "a write was refused, wholly or in part; `hyperbytedb clients` has the details"
         );
-    }
-}
-
-fn login(refused: Option<&Refused>, status: StatusCode) -> SenderLogin<'_> {
-    match refused {
-        Some(refused) => (&refused.identity).into(),
-        None if matches!(status, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN) => {
-            SenderLogin::Nobody
-        }
-        None => SenderLogin::Unknown,
     }
 }
 

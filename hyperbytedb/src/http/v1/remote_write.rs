@@ -95,13 +95,10 @@ fn receipt(rows: usize, wrong_times: Option<Problem>, result: &Result<(), WriteE
     };
 
     let mut receipt = Receipt {
-        stored_points: rows.saturating_sub(refused_points),
         refused_points,
-        problem: wrong_times.map(Box::new),
+        ..Receipt::default()
     };
-    for cause in causes {
-        receipt.add_rejection(cause);
-    }
+    receipt.add_outcome(rows.saturating_sub(refused_points), wrong_times, causes);
     receipt
 }
 

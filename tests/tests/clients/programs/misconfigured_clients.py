@@ -59,8 +59,8 @@ def write_v1(measurement, value=1.5, password=ADMIN[1], precision="s"):
 def write_v2(measurement, token, bucket="home", timestamp=SECONDS, precision="s"):
     client = influxdb_client.InfluxDBClient(URL, token, org="home")
     with client, contextlib.suppress(influxdb_client.rest.ApiException):
-        record = f"{measurement} v=1 {timestamp}"
-        client.write_api(SYNCHRONOUS).write(bucket, record=record, write_precision=precision)
+        point = influxdb_client.Point(measurement).field("v", 1.0).time(timestamp, precision)
+        client.write_api(SYNCHRONOUS).write(bucket, record=point)
 
 
 def write_udp(line):

@@ -130,6 +130,7 @@ impl Parser for GraphiteParser {
                 Ok(LineOutcome::NotANumber) => report.drop_unsupported_values(1),
                 Err(error) => {
                     report.reject(error.kind(), &RejectedLine { line, error });
+                    report.has_time_out_of_range |= error == LineError::TimeOutOfRange;
                     if error == LineError::Point(PointError::NotFinite) {
                         report.unsupported_values += 1;
                     }

@@ -40,6 +40,8 @@ pub struct ParseReport {
     pub errors: Vec<InputError>,
     /// The first line that is not line protocol.
     pub line_error: Option<LineError>,
+    /// True if a line of Graphite has a time that cannot be in seconds.
+    pub has_time_out_of_range: bool,
 }
 
 /// The reason why a part of an input did not become a point.

@@ -13,6 +13,7 @@
 mod batcher;
 mod datagrams;
 mod lines;
+mod rejections;
 mod senders;
 mod tcp;
 mod writer;

@@ -1,22 +1,20 @@
 //! Enters the senders of a listener into the list of clients.
-//!
-//! A batch has the points of many senders, and the storage engine says only why it has rejected some of them. The rows
-//! themselves therefore have to show whose they were.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use listener_formats::{ParseReport, SenderRows};
-use points::{Batch, Precision, Table, TimeSpan};
+use points::{Batch, Precision};
 use replication::ReplicationError;
 use services::clients::{
     ClientList, LineFault, Problem, Protocol, Receipt, Sender, SenderLogin, find_wrong_times,
 };
 use services::monitor::{ListenerProtocol, ListenerStatistics};
 use services::write::WriteError;
-use storage::{DropCause, Engine, RejectionKind};
+use storage::{DropCause, Engine};
 
+use crate::rejections::Rejections;
 use crate::{Destination, ListenerSettings};
 
 pub struct Senders {
@@ -27,12 +25,6 @@ pub struct Senders {
     name: String,
     destination: Destination,
     precision: Precision,
-}
-
-/// The times that a retention policy accepts.
-struct AcceptedTimes {
-    cutoff_ns: i64,
-    write_window: TimeSpan,
 }
 
 impl Senders {
@@ -92,6 +84,9 @@ impl Senders {
 
         let problem = match &report.line_error {
             Some(error) => Problem::of_line(error, self.engine.now_ns()),
+            None if report.has_time_out_of_range => Problem::TimeOutOfRange {
+                fitting: Some(self.precision),
+            },
             None if self.protocol == Protocol::Udp => Problem::Malformed(LineFault::TimeKey),
             None => Problem::Malformed(LineFault::Form),
         };
@@ -110,118 +105,81 @@ impl Senders {
             by_sender.entry(part.sender).or_default().push(part);
         }
 
-        let is_shared = by_sender.len() > 1;
+        let causes = match result {
+            // With too few nodes, this one has stored the batch and goes on replicating it.
+            Ok(()) | Err(WriteError::Replication(ReplicationError::TooFewNodes { .. })) => {
+                [].as_slice()
+            }
+            Err(WriteError::Partial { causes, .. }) => causes,
+            Err(error) => {
+                for (address, parts) in by_sender {
+                    self.record_refusal(address, error.problem(), row_count(&parts));
+                }
+                return;
+            }
+        };
+
+        let needs_division = by_sender.len() > 1 && !causes.is_empty();
+        let rejections = needs_division
+            .then(|| self.rejections(batch, causes))
+            .flatten();
         for (address, parts) in by_sender {
-            let receipt = match result {
-                // With too few nodes, this one has stored the batch and goes on replicating it.
-                Ok(()) | Err(WriteError::Replication(ReplicationError::TooFewNodes { .. })) => {
-                    self.receipt(batch, &parts, &[], is_shared)
-                }
-                Err(WriteError::Partial { causes, .. }) => {
-                    self.receipt(batch, &parts, causes, is_shared)
-                }
-                Err(error) => Receipt::refusal(error.problem(), row_count(&parts)),
-            };
-            self.record(address, &receipt);
+            let own_causes = rejections
+                .as_ref()
+                .map(|rejections| rejections.of_parts(batch, &parts));
+            self.record(
+                address,
+                &self.receipt(batch, &parts, own_causes.as_deref().unwrap_or(causes)),
+            );
         }
+    }
+
+    /// Returns `None` if the policy has just been dropped.
+    fn rejections(&self, batch: &Batch, causes: &[DropCause]) -> Option<Rejections> {
+        let now_ns = self.engine.now_ns();
+        let (database, policy) = self.engine.with_schema(|schema| {
+            let bucket = self.sender(None).bucket(schema, now_ns)?;
+            Some((bucket.database.name.clone(), bucket.policy.clone()))
+        })?;
+
+        let find_table = |measurement: &str| {
+            self.engine
+                .with_schema(|schema| schema.measurement_tables(&database, measurement))
+                .into_iter()
+                .find(|table| table.policy() == policy.name)
+        };
+        Some(Rejections::new(batch, causes, &policy, &find_table, now_ns))
     }
 
     /// The receipt for one sender's parts of a batch that was written.
-    fn receipt(
-        &self,
-        batch: &Batch,
-        parts: &[&SenderRows],
-        causes: &[DropCause],
-        is_shared: bool,
-    ) -> Receipt {
+    fn receipt(&self, batch: &Batch, parts: &[&SenderRows], causes: &[DropCause]) -> Receipt {
         let now_ns = self.engine.now_ns();
-        let mut receipt = Receipt::default();
-        for part in parts {
-            let table = &batch.tables[part.table];
-            let times = &table.times[part.rows.clone()];
-            if let Some(problem) =
-                find_wrong_times(&table.measurement, times, self.precision, now_ns)
-            {
-                receipt.add_problem(problem);
-            }
-        }
-
-        for cause in causes {
-            let own_count = if is_shared {
-                self.count_rejected(batch, parts, cause, now_ns)
-            } else {
-                Some(cause.points)
-            };
-            // A limit of the database concerns all its senders.
-            if own_count != Some(0) {
-                receipt.add_rejection(cause);
-            }
-            receipt.refused_points += own_count.unwrap_or_default();
-        }
-
-        receipt.stored_points = row_count(parts).saturating_sub(receipt.refused_points);
-        receipt
-    }
-
-    /// The number of rows in `parts` that a cause has rejected; `None` if the rows do not show that.
-    fn count_rejected(
-        &self,
-        batch: &Batch,
-        parts: &[&SenderRows],
-        cause: &DropCause,
-        now_ns: i64,
-    ) -> Option<usize> {
-        let accepted = self.engine.with_schema(|schema| {
-            let policy = self.sender(None).bucket(schema, now_ns)?.policy;
-            Some(AcceptedTimes {
-                cutoff_ns: policy.cutoff(now_ns),
-                write_window: policy.write_window(now_ns),
-            })
-        })?;
-
-        parts
+        let wrong_times = parts
             .iter()
-            .map(|part| count_rejected_rows(&batch.tables[part.table], part, cause, &accepted))
-            .sum()
+            .filter_map(|part| {
+                let table = &batch.tables[part.table];
+                find_wrong_times(
+                    &table.measurement,
+                    &table.times[part.rows.clone()],
+                    self.precision,
+                    now_ns,
+                )
+            })
+            .min_by_key(|problem| !matches!(problem, Problem::WrongUnit { .. }));
+
+        // A row can have several faults.
+        let row_count = row_count(parts);
+        let refused_points = row_count.min(causes.iter().map(|cause| cause.points).sum());
+
+        let mut receipt = Receipt {
+            refused_points,
+            ..Receipt::default()
+        };
+        receipt.add_outcome(row_count - refused_points, wrong_times, causes);
+        receipt
     }
 }
 
 fn row_count(parts: &[&SenderRows]) -> usize {
     parts.iter().map(|part| part.rows.len()).sum()
-}
-
-fn count_rejected_rows(
-    table: &Table,
-    part: &SenderRows,
-    cause: &DropCause,
-    accepted: &AcceptedTimes,
-) -> Option<usize> {
-    let times = table.times[part.rows.clone()].iter();
-
-    match (cause.kind, &cause.conflict) {
-        (RejectionKind::Expired, _) => {
-            Some(times.filter(|time| **time < accepted.cutoff_ns).count())
-        }
-        (RejectionKind::OutsideWriteWindow, _) => Some(
-            times
-                .filter(|time| {
-                    **time >= accepted.cutoff_ns && !accepted.write_window.contains(**time)
-                })
-                .count(),
-        ),
-        (_, Some(conflict)) => {
-            let column = table.fields.iter().find(|column| {
-                table.measurement == conflict.measurement
-                    && column.name == conflict.field
-                    && column.field_type() == conflict.incoming
-            });
-            Some(column.map_or(0, |column| {
-                part.rows
-                    .clone()
-                    .filter(|row| column.is_present(*row))
-                    .count()
-            }))
-        }
-        (_, None) => None,
-    }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use api_types::clients::{CLIENTS_PATH, ClientReport, ReportedClient};
 use clap::Args;
-use client::connection::Connection;
+use client::connection::{Connection, ConnectionError};
 use client::output::{CommandError, escape_line, print, print_json, report_outcome};
 use hyper::Method;
 
@@ -29,10 +29,10 @@ pub fn run(command: &ClientsCommand) -> ExitCode {
 }
 
 fn list(command: &ClientsCommand) -> Result<(), CommandError> {
-    let response =
-        command
-            .connection
-            .request_json(Method::GET, CLIENTS_PATH, None, REQUEST_TIMEOUT)?;
+    let response = command
+        .connection
+        .request_json(Method::GET, CLIENTS_PATH, None, REQUEST_TIMEOUT)
+        .map_err(explain_missing_route)?;
     if command.json {
         print_json(&response);
         return Ok(());
@@ -45,6 +45,18 @@ fn list(command: &ClientsCommand) -> Result<(), CommandError> {
         print(&format!("{}\n", escape_line(&line)));
     }
     Ok(())
+}
+
+fn explain_missing_route(error: ConnectionError) -> ConnectionError {
+    match error {
+        ConnectionError::Rejected(message) if message.starts_with("404") => {
+            ConnectionError::Rejected(format!(
+                "the server has no route {CLIENTS_PATH}: it runs an older release, which keeps no list of clients, or a proxy hides \
+             the route"
+            ))
+        }
+        other => other,
+    }
 }
 
 /// A time of the response, without its fraction.

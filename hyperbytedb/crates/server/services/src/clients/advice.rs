@@ -10,7 +10,7 @@ use super::{Destination, LastProblem, LineFault, Problem, Protocol, Sender, Send
 
 const MINUTE_NS: i64 = 60_000_000_000;
 /// A correction moves only the points that arrive in this range, the years 2001 to 2096. Points in other wrong units stay.
-const CORRECTED_RANGE_NS: [i64; 2] = [1_000_000_000_000_000_000, 4_000_000_000_000_000_000];
+const CORRECTED_RANGE_SECS: [i64; 2] = [1_000_000_000, 4_000_000_000];
 
 /// A problem in words.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -95,8 +95,8 @@ fn refused_login(problem: &Problem) -> Option<FixedTexts> {
     Some(match problem {
         Problem::MissingCredentials => (
             "missing_credentials",
-            "The client sends no credentials.",
-            "Give the client a token, or a user and a password.",
+            "The client sends no credentials, or none that the node can read.",
+            "Give the client a token, or both a user and a password. A token is sent as `Authorization: Token …`.",
         ),
         Problem::WrongPassword => (
             "wrong_password",
@@ -111,7 +111,8 @@ fn refused_login(problem: &Problem) -> Option<FixedTexts> {
         Problem::InactiveToken => (
             "inactive_token",
             "The token is inactive.",
-            "Activate it with `hyperbytedb influx auth active --id ID`, or give the client another token.",
+            "Give the client another token. Or find the inactive one on the console's Tokens page, and activate it with \
+             `hyperbytedb influx auth active --id ID`.",
         ),
         Problem::ForeignOrigin => (
             "origin",
@@ -157,7 +158,8 @@ fn refused_request(problem: &Problem) -> Option<FixedTexts> {
         Problem::BodyTooLarge => (
             "body_too_large",
             "The body of a request is too large.",
-            "Let the client send smaller batches, or raise server.max_body_size_bytes.",
+            "Let the client send smaller batches, or raise server.max_body_size_bytes. If you have set \
+             server.max_decompressed_body_size_bytes, that limits a compressed body too.",
         ),
         Problem::TooManyPoints => (
             "too_many_points",
@@ -239,7 +241,12 @@ fn malformed(fault: LineFault, protocol: Protocol) -> Explanation {
             "A line, or its measurement with its tags, is too long.",
             "Check that each line ends with a line break, and store long texts in fields instead of tags.",
         ),
-        (_, Protocol::Graphite | Protocol::Collectd) => (
+        (_, Protocol::Graphite) => (
+            "A line cannot be parsed, because it does not have the form of Graphite's text protocol.",
+            "A line is like `hall.temperature 21.5`, with an optional time in seconds. The node's log has the details, after \
+             \"input skipped\".",
+        ),
+        (_, Protocol::Collectd) => (
             "The listener cannot read the client's input, or does not accept its signature.",
             "Check that the client speaks this listener's protocol. The node's log has the details, after \"input skipped\".",
         ),
@@ -254,7 +261,8 @@ fn malformed(fault: LineFault, protocol: Protocol) -> Explanation {
         ),
         (LineFault::Value, _) => (
             "A line cannot be parsed, because the value of a field is missing or invalid.",
-            "A text needs double quotes, as in `state=\"on\"`. A number has a decimal point and no unit, and cannot be NaN.",
+            "A text needs double quotes, as in `state=\"on\"`. A number has a decimal point and no unit, and cannot be NaN. \
+             Without a token, an unsigned integer such as 21u needs write.unsigned_integers.",
         ),
         (LineFault::Timestamp, _) => (
             "A line cannot be parsed, because what follows its fields is not a timestamp.",
@@ -419,9 +427,9 @@ fn wrong_unit(
 
 /// The command that multiplies the times of a measurement's misplaced points by `factor`.
 fn correction(destination: &Destination, measurement: &str, factor: i64) -> String {
-    let [start_ns, end_ns] = CORRECTED_RANGE_NS.map(|time| time / factor);
+    let [start_secs, end_secs] = CORRECTED_RANGE_SECS.map(|time| time / factor);
     let statement = format!(
-        "UPDATE {}.{} SET time = time * {factor} WHERE time >= {start_ns} AND time < {end_ns}",
+        "UPDATE {}.{} SET time = time * {factor} WHERE time >= {start_secs}s AND time < {end_secs}s",
         quote_ident(&destination.policy),
         quote_ident(measurement)
     );

@@ -171,19 +171,33 @@ impl Receipt {
         }
     }
 
-    /// Adds why the storage engine has rejected points. Wrong times must have been added before.
-    pub fn add_rejection(&mut self, cause: &DropCause) {
-        let is_for_time = matches!(
-            cause.kind,
-            RejectionKind::Expired | RejectionKind::OutsideWriteWindow
-        );
-        if let Some(Problem::WrongUnit { is_stored, .. }) = self.problem.as_deref_mut()
-            && is_for_time
-        {
-            *is_stored = false;
+    /// Adds what the storage engine has made of the points, and what is wrong with their times.
+    pub fn add_outcome(
+        &mut self,
+        stored_points: usize,
+        wrong_times: Option<Problem>,
+        causes: &[DropCause],
+    ) {
+        self.stored_points = stored_points;
+
+        if let Some(mut problem) = wrong_times {
+            if let Problem::WrongUnit { is_stored, .. } = &mut problem {
+                *is_stored = !causes.iter().any(|cause| {
+                    matches!(
+                        cause.kind,
+                        RejectionKind::Expired | RejectionKind::OutsideWriteWindow
+                    )
+                });
+            }
+            // Otherwise another rule has rejected all points, and the list must not say that they were stored.
+            if stored_points > 0 || !problem.is_accepted() {
+                self.add_problem(problem);
+            }
         }
 
-        self.add_problem(cause.into());
+        if let Some(cause) = causes.first() {
+            self.add_problem(cause.into());
+        }
     }
 
     pub(super) fn is_refusal(&self) -> bool {

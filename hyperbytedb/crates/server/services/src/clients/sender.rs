@@ -27,12 +27,10 @@ pub enum Protocol {
 /// With what a client has logged in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SenderLogin<'a> {
-    /// Authentication is off, or the credentials were refused.
+    /// Authentication is off, the credentials were refused, or a limit has refused the request without knowing its user.
     Nobody,
     User(Cow<'a, str>),
     Token(ResourceId),
-    /// A limit has refused the request, and does not know its user. It counts for any login of the same client.
-    Unknown,
 }
 
 impl SenderLogin<'_> {
@@ -42,7 +40,7 @@ impl SenderLogin<'_> {
         match self {
             Self::User(name) => (Some(name), None),
             Self::Token(id) => (None, Some(id.to_string())),
-            Self::Nobody | Self::Unknown => (None, None),
+            Self::Nobody => (None, None),
         }
     }
 }
@@ -115,7 +113,6 @@ impl Sender<'_> {
                 SenderLogin::Nobody => SenderLogin::Nobody,
                 SenderLogin::User(name) => SenderLogin::User(keep(name)),
                 SenderLogin::Token(id) => SenderLogin::Token(*id),
-                SenderLogin::Unknown => SenderLogin::Unknown,
             },
             agent: self.short_agent().to_vec().into(),
             protocol: self.protocol,
@@ -128,7 +125,6 @@ impl Sender<'_> {
     /// Returns true if this is the client that the list has `kept`.
     pub(super) fn is(&self, kept: &Sender<'_>) -> bool {
         let has_same_login = match (&self.login, &kept.login) {
-            (SenderLogin::Unknown, _) => true,
             (SenderLogin::User(name), SenderLogin::User(kept_name)) => shorten(name) == kept_name,
             (login, kept_login) => login == kept_login,
         };
@@ -185,7 +181,7 @@ impl Sender<'_> {
     }
 }
 
-/// Leaves out the login, so that a request whose login is unknown finds its client.
+/// Takes only what tells most clients apart, because each write pays for it.
 impl Hash for Sender<'_> {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.address.hash(state);

@@ -497,7 +497,7 @@ impl WriteState {
         let report = self
             .write_to_engine(destination, batch, request.origin, &request.delivered_by)
             .await?;
-        note_stored(receipt, &report, wrong_times);
+        receipt.add_outcome(report.rows, wrong_times, &report.rejected.causes());
         if let Some(database) = altered_database
             && report.rows > 0
         {
@@ -516,19 +516,6 @@ impl WriteState {
                 .await?;
         }
         write_result(request.format, &mut decoded, Some(&report))
-    }
-}
-
-fn note_stored(receipt: &mut Receipt, report: &WriteReport, wrong_times: Option<Problem>) {
-    receipt.stored_points = report.rows;
-    if let Some(problem) = wrong_times {
-        receipt.add_problem(problem);
-    }
-
-    if report.rejected.total() > 0 {
-        for cause in report.rejected.causes() {
-            receipt.add_rejection(&cause);
-        }
     }
 }
 
