@@ -136,16 +136,6 @@ fn each_problem_is_named_with_its_client_and_no_secret_reaches_the_list_or_the_l
         );
     }
 
-    let partial = entry(client, "case 9");
-    assert_eq!(
-        json!([
-            partial["address"],
-            partial["user"],
-            partial["points"],
-            partial["refused_points"]
-        ]),
-        json!(["127.0.0.1", "root", 1, 1])
-    );
     let report = report(client);
     let last = report["clients"].as_array().unwrap().last().unwrap();
     assert_eq!(
@@ -168,6 +158,35 @@ fn each_problem_is_named_with_its_client_and_no_secret_reaches_the_list_or_the_l
     }
     assert!(!log.contains("misspelt"), "{log}");
     assert_eq!(client.get("/health").status, 200);
+}
+
+#[test]
+fn partial_write_counts_its_stored_and_its_refused_points_for_the_address_behind_a_proxy() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+
+    let headers = [
+        ("User-Agent", "agent"),
+        ("X-Forwarded-For", "192.0.2.9, 192.0.2.1"),
+    ];
+    for lines in ["m v=1 1\nm v=2 2", "m v=3 3\nm v=true 4\nbroken"] {
+        client.send("POST", "/write?db=d", &headers, lines).unwrap();
+    }
+
+    let listed = entry(client, "agent");
+    let members = [
+        "address",
+        "forwarded_for",
+        "points",
+        "refused_points",
+        "refused_requests",
+    ];
+    assert_eq!(
+        json!(members.map(|name| &listed[name])),
+        json!(["127.0.0.1", "192.0.2.1", 3, 2, 1])
+    );
 }
 
 #[test]
