@@ -1,8 +1,10 @@
 //! Corrections that move points in time. The model covers their conflicts and interruptions.
 
 use std::fs;
+use std::time::Duration;
 
-use process_tests::{advice, tools};
+use process_tests::{advice, tools, wait};
+use serde_json::json;
 
 use super::{Home, LATER_NS, execute};
 use crate::influx::assert_failure;
@@ -48,7 +50,8 @@ fn points_in_1970_move_to_their_seconds_in_several_steps_and_back_with_the_undo(
 
 #[test]
 fn hourly_points_that_would_move_onto_each_other_are_refused_and_the_advised_way_moves_them() {
-    let lines = readings(30, |hour| LATER_NS + hour * HOUR_NS);
+    const OTHERS: &str = "door,moving=yes v=1 1\nfan moving_2=1 1\n";
+    let lines = readings(30, |hour| LATER_NS + hour * HOUR_NS) + OTHERS;
     let home = Home::new(&lines);
 
     let refusal = home
@@ -64,8 +67,12 @@ fn hourly_points_that_would_move_onto_each_other_are_refused_and_the_advised_way
         &format!("UPDATE m SET time = time + 1h, {}", advised[1]),
         "a",
     );
+    assert!(
+        advised[3].starts_with("UPDATE m SET moving_3::tag"),
+        "{message}"
+    );
     home.apply(advised[3], "b");
-    home.assert_values(&readings(30, |hour| LATER_NS + (hour + 1) * HOUR_NS));
+    home.assert_values(&(readings(30, |hour| LATER_NS + (hour + 1) * HOUR_NS) + OTHERS));
 }
 
 #[test]
@@ -93,21 +100,46 @@ fn move_to_a_time_that_is_out_of_range_expired_or_shared_changes_nothing() {
     }
 }
 
+fn wait_for_backfills(home: &Home) {
+    wait::eventually(Duration::from_secs(60), || {
+        let states = home.node.client().query("d", "SHOW BACKFILLS").to_string();
+        assert!(
+            !states.contains("waiting") && !states.contains("running"),
+            "{states}"
+        );
+    });
+}
+
+/// Runs the printed backfills, and waits between them only where the output says so.
+fn follow_backfills(home: &Home, output: &str) {
+    for line in output.lines() {
+        if line.starts_with("BACKFILL") {
+            home.node.client().run(line);
+        } else if line.contains("Wait until SHOW BACKFILLS") {
+            wait_for_backfills(home);
+        }
+    }
+    wait_for_backfills(home);
+}
+
 #[test]
-fn roll_up_gets_a_backfill_for_the_old_times_and_one_for_the_new_times() {
+fn backfills_for_the_old_and_the_new_times_work_as_printed_after_a_move_and_after_its_undo() {
     let home = Home::new("m v=1 1700000000");
+    let client = home.node.client();
     execute(
-        home.node.client(),
+        client,
         "CREATE CONTINUOUS QUERY q ON d BEGIN SELECT mean(v) INTO means FROM m GROUP BY time(1h) END",
     );
+    let moved_mean = [json!(1_699_999_200 * SECOND_NS), json!(1)];
 
-    let output = tools::run(&mut home.correct("UPDATE m SET time = time * 1e9", &[]));
+    let output = home.apply("UPDATE m SET time = time * 1e9", "moved");
+    assert_eq!(output.matches("BACKFILL CONTINUOUS").count(), 2, "{output}");
+    follow_backfills(&home, &output);
+    assert_eq!(client.rows("d", "SELECT mean FROM means"), [moved_mean]);
 
-    let backfills: Vec<&str> = output
-        .lines()
-        .filter(|line| line.starts_with("BACKFILL"))
-        .collect();
-    assert_eq!(backfills.len(), 2, "{output}");
-    assert_eq!(backfills[0].matches("'1970-01-01T").count(), 2, "{output}");
-    assert_eq!(backfills[1].matches("'2023-11-14T").count(), 2, "{output}");
+    follow_backfills(&home, &tools::run(&mut home.undo("moved")));
+    assert_eq!(
+        client.rows("d", "SELECT mean FROM means")[0],
+        [json!(0), json!(1)]
+    );
 }

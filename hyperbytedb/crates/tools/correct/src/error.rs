@@ -12,6 +12,16 @@ pub type Result<T, E = CorrectError> = std::result::Result<T, E>;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CorrectError {
+    #[error(
+        "{refusal}. Move the points through a temporary tag, in two corrections: first add `{key}::tag = 'yes'` to the SET \
+         of this statement, and then run `UPDATE {measurements} SET {key}::tag = NULL WHERE {key}::tag = 'yes'`. Leave any \
+         backfills until after the second, and let each end, as SHOW BACKFILLS reports, before the next of its query"
+    )]
+    NeedsTemporaryTag {
+        refusal: String,
+        key: String,
+        measurements: String,
+    },
     #[error(transparent)]
     Connection(#[from] ConnectionError),
     #[error(transparent)]
@@ -205,11 +215,7 @@ pub enum PointError {
         "the point before it would get the same time, {0}; exclude or delete one of them first"
     )]
     SharedTarget(String),
-    #[error(
-        "a point would move to its time, but it moves too. Move the points through a temporary tag, in two corrections: \
-         first add `moving::tag = 'yes'` to the SET of this statement, and then run \
-         `UPDATE /.*/ SET moving = NULL WHERE moving = 'yes'`. Leave any backfills until after the second"
-    )]
+    #[error("a point would move to its time, but it moves too")]
     MovingTarget,
 }
 

@@ -138,7 +138,7 @@ fn find_advice(effects: &Effects<'_>) -> Advice {
         }
 
         for index in readers_first.into_iter().rev() {
-            adviser.add_query(&roll_ups[index]);
+            adviser.add_query(&roll_ups[index], times);
         }
     }
     adviser.advice
@@ -191,7 +191,7 @@ struct Adviser<'a> {
 
 impl Adviser<'_> {
     /// Adds the advice for a query, if it is affected. Its results then change in their turn.
-    fn add_query(&mut self, roll_up: &RollUp<'_>) {
+    fn add_query(&mut self, roll_up: &RollUp<'_>, times: Times) {
         let sources: Vec<(Table, TableChange)> = self
             .changes
             .iter()
@@ -204,7 +204,10 @@ impl Adviser<'_> {
         };
 
         let backfill = roll_up.backfill(roll_up.times_to_compute(span));
-        self.advice.backfills.push(backfill);
+        match times {
+            Times::Selected => self.advice.backfills.push(backfill),
+            Times::New => self.advice.later_backfills.push(backfill),
+        }
         for (source, change) in &sources {
             let target = roll_up.target_of(source);
             let result = self.add_target(roll_up, source, change, &target);

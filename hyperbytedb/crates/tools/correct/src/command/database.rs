@@ -14,7 +14,7 @@ use crate::node::Node;
 use crate::passes::LivePolicy;
 use crate::plan::{Extent, Summary, plan};
 use crate::report::{self, print_lines};
-use crate::statement::{OnConflict, bind, measurements_without_tag};
+use crate::statement::{OnConflict, advise_temporary_tag, bind, measurements_without_tag};
 
 /// A database on a node that has answered.
 pub struct Database {
@@ -123,7 +123,8 @@ impl Database {
     ) -> Result<Summary> {
         let now = Utc::now().timestamp_nanos_opt().unwrap_or(i64::MAX);
         let rules = bind(statement, &self.description, on_conflict, now)?;
-        let summary = plan(&mut self.node, &rules, on_conflict, on_batch)?;
+        let summary = plan(&mut self.node, &rules, on_conflict, on_batch)
+            .map_err(|error| advise_temporary_tag(error, statement, &self.description))?;
         self.check_no_old_name(&summary.extent)?;
 
         let mut passes = Vec::new();

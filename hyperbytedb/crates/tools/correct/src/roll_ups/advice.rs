@@ -54,6 +54,8 @@ pub struct Advice {
     pub preparations: BTreeMap<Table, Preparation>,
     /// A query that reads the results of another comes after that one.
     pub backfills: Vec<String>,
+    /// Those for the times to which points have moved.
+    pub later_backfills: Vec<String>,
     /// The targets in which old results may remain, with their times.
     pub remainders: BTreeMap<Table, (TimeSpan, BTreeSet<Cause>)>,
 }
@@ -70,7 +72,7 @@ impl Advice {
 
     /// The statements stand alone on their lines, so that a script can run them.
     pub fn lines(&self) -> Vec<String> {
-        if self.backfills.is_empty() {
+        if self.backfills.is_empty() && self.later_backfills.is_empty() {
             return Vec::new();
         }
 
@@ -91,6 +93,14 @@ impl Advice {
 
         lines.push("Run each BACKFILL with `hyperbytedb query`, or send it to /query:".to_string());
         lines.extend(self.backfills.iter().cloned());
+        if !self.backfills.is_empty() && !self.later_backfills.is_empty() {
+            lines.push(
+                "A query takes one backfill at a time. Wait until SHOW BACKFILLS reports none of those as waiting or \
+                 running, and then run:"
+                    .to_string(),
+            );
+        }
+        lines.extend(self.later_backfills.iter().cloned());
 
         for (target, (span, causes)) in &self.remainders {
             let sentences: Vec<&str> = causes.iter().map(|cause| cause.sentence()).collect();
