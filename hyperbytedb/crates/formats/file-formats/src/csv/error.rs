@@ -107,12 +107,12 @@ pub enum CsvError {
     )]
     TimesInHeader { line: u64, example: String },
     #[error(
-        "column {date:?} has only dates, and their times of day seem to be in another column; use {choices}. If those are values instead, use --fields {fields}"
+        "column {date:?} has only dates, and their times of day seem to be in another column; use {choices}. If those are values instead, use {as_values}"
     )]
     SplitTime {
         date: String,
         choices: String,
-        fields: String,
+        as_values: String,
     },
     #[error(
         "column {column:?} has times of day, such as {cell}; use --tags '' to store it as a field{}",

@@ -8,8 +8,8 @@ use super::header::CsvLayout;
 use super::number::is_digits;
 use super::preview::TableSample;
 use super::suggest::{
-    cells, count_distinct, has_time_word, is_date, is_label_column, is_mostly, is_time,
-    is_time_of_day, names, time_from_values, with_qualifiers,
+    cells, count_distinct, has_clock_name, has_time_word, is_date, is_label_column, is_mostly,
+    is_time, is_time_of_day, names, time_from_values, with_qualifiers,
 };
 use super::table::{ColumnRole, CsvColumn};
 use super::{CsvDialect, CsvError, CsvOptions};
@@ -31,6 +31,8 @@ struct ClockColumn {
     /// Whether it tells apart the rows that have the same date and series.
     separates_rows: bool,
     has_time_word: bool,
+    /// False if it may as well be a value, such as the time of sunrise.
+    is_surely_time: bool,
     is_tag: bool,
 }
 
@@ -79,14 +81,24 @@ impl SplitTime {
         key.retain(|index| !clocks.contains(index));
         key.push(date);
         let days = count_distinct(rows, &key);
+        let count_with = |other: usize| count_distinct(rows, &[key.as_slice(), &[other]].concat());
         let describe = |&clock: &usize| {
-            let separated = count_distinct(rows, &[key.as_slice(), &[clock]].concat()) - days;
+            let separated = count_with(clock) - days;
+            let time = with_qualifiers(vec![date, clock], columns, rows);
+            // A column such as the number of a station may be what tells the rows of a day apart.
+            let has_rival = (0..columns.len()).any(|other| {
+                !time.contains(&other)
+                    && count_distinct(rows, &[other]) * 2 <= rows.len()
+                    && count_with(other) >= days + separated
+            });
+            let is_daily = days * 2 > rows.len();
             ClockColumn {
                 name: columns[clock].name.clone(),
-                time: names(columns, &with_qualifiers(vec![date, clock], columns, rows)),
+                time: names(columns, &time),
                 // A daily file may have a few dates twice by mistake.
                 separates_rows: separated * 10 >= rows.len(),
                 has_time_word: has_time_word(&columns[clock]),
+                is_surely_time: has_clock_name(&columns[clock]) || !is_daily && !has_rival,
                 is_tag: columns[clock].role == ColumnRole::Tag,
             }
         };
@@ -153,6 +165,7 @@ impl SplitTime {
 
     fn resolve(&self, clocks: &[&ClockColumn]) -> Decision {
         if let [clock] = clocks
+            && clock.is_surely_time
             && !self.has_time_option
         {
             return Decision::Combine {
@@ -164,11 +177,18 @@ impl SplitTime {
             };
         }
 
-        let names: Vec<String> = clocks.iter().map(|clock| clock.name.clone()).collect();
+        let types: Vec<String> = clocks
+            .iter()
+            .map(|clock| format!("{}=string", clock.name))
+            .collect();
+        let mut as_values = format!("--types {}", quote_names(&types));
+        if !self.is_date_the_time {
+            as_values = format!("--time {} {as_values}", shell_quote_list(&[&self.date]));
+        }
         Decision::Refuse(CsvError::SplitTime {
             date: self.date.clone(),
             choices: list_choices(clocks),
-            fields: quote_names(&names),
+            as_values,
         })
     }
 }

@@ -27,6 +27,26 @@ const TIME_WORDS: [&str; 8] = [
     "time", "date", "epoch", "clock", "zeit", "datum", "heure", "hora",
 ];
 
+/// The whole names, without their spaces, of columns that say when a row was measured.
+const CLOCK_NAMES: [&str; 16] = [
+    "time",
+    "timestamp",
+    "ts",
+    "clock",
+    "timeofday",
+    "localtime",
+    "utctime",
+    "timeutc",
+    "starttime",
+    "endtime",
+    "zeit",
+    "uhrzeit",
+    "startzeit",
+    "endzeit",
+    "heure",
+    "hora",
+];
+
 /// Values for options that were not given. They have the meanings of those in [`CsvOptions`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SuggestedOptions {
@@ -169,6 +189,18 @@ pub(super) fn is_time_of_day(text: &str) -> bool {
     })
 }
 
+/// Accepts `Start Time` and `Time (UTC)`, but not `Sunrise time` or `Laufzeit`, which may be values.
+pub(super) fn has_clock_name(column: &CsvColumn) -> bool {
+    let letters: String = column
+        .name
+        .to_lowercase()
+        .chars()
+        .take_while(|symbol| !matches!(symbol, '(' | '['))
+        .filter(|symbol| symbol.is_alphabetic())
+        .collect();
+    CLOCK_NAMES.contains(&letters.as_str())
+}
+
 pub(super) fn has_time_word(column: &CsvColumn) -> bool {
     let name = column.name.to_lowercase();
     name == "ts" || TIME_WORDS.iter().any(|word| name.contains(word))
@@ -222,7 +254,7 @@ pub(super) fn time_from_values(columns: &[CsvColumn], rows: &[Vec<String>]) -> V
     // A time of day beside unique dates may be a value, such as the time of sunrise.
     let has_repeated_dates = count_distinct(rows, &[date]) < rows.len();
     let time_of_day = fields().find(|index| {
-        (has_repeated_dates || has_time_word(&columns[*index]))
+        (has_repeated_dates || has_clock_name(&columns[*index]))
             && is_mostly(rows, *index, is_time_of_day)
     });
     std::iter::once(date).chain(time_of_day).collect()

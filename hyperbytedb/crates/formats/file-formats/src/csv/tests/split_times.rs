@@ -100,6 +100,42 @@ fn sunrise_in_a_daily_file_stays_a_field_even_if_several_cities_share_the_dates(
 }
 
 #[test]
+fn time_of_day_that_may_be_a_value_is_refused_with_both_options() {
+    let sunrise = "Day,Sunrise time,v\n2026-01-31,12:00,1\n2026-02-01,08:16,2\n";
+    let stations = "date,station,sunrise,v\n2026-01-30,1,07:02,1\n2026-01-30,2,07:03,2\n\
+                    2026-01-31,1,07:03,3\n2026-01-31,2,07:04,4\n";
+    for (text, message) in [
+        (
+            sunrise,
+            "use --time 'Day,Sunrise time'. If those are values instead, use --time 'Day' --types 'Sunrise time=string'",
+        ),
+        (
+            "Datum;Laufzeit;kWh\n13.01.2026;05:17;1\n14.01.2026;11:16;2\n",
+            "--time 'Datum' --types 'Laufzeit=string'",
+        ),
+        (stations, "use --types 'sunrise=string'"),
+        (
+            "date,pace,km\n2026-01-29,5:32,1\n2026-01-30,5:33,2\n2026-01-30,5:34,3\n",
+            "use --types 'pace=string'",
+        ),
+    ] {
+        assert_rejected(text, &options(""), message);
+    }
+
+    let as_value = import(sunrise, &options("time Day; types Sunrise time=string")).lines;
+    let midnight = NOON - 12 * HOUR;
+    assert!(
+        as_value.contains(&format!("\"12:00\",v=1 {midnight}")),
+        "{as_value}"
+    );
+
+    for name in ["Time", "Uhrzeit", "Start Time", "Time (UTC)"] {
+        let lines = import(&sunrise.replace("Sunrise time", name), &options("")).lines;
+        assert!(lines.starts_with(&format!("m v=1 {NOON}\n")), "{lines}");
+    }
+}
+
+#[test]
 fn header_of_times_is_named_but_a_missing_header_is_not_taken_for_one() {
     let transposed = "id,2026-01-31T12:00:00Z,2026-01-31T13:00:00Z\ngrid,1.5,0.5\n";
     assert_rejected(
