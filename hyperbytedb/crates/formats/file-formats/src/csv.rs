@@ -49,6 +49,7 @@ pub use batch_overwrites::{BatchDuplicates, BatchOverwrites};
 pub(crate) use dialect::CsvDialect;
 pub use error::{CsvError, ExampleCell, RowError};
 pub(crate) use error::{excerpt, shell_quote};
+pub(crate) use header::is_number_or_time;
 pub use number::DecimalMark;
 pub use overwrites::{OverwriteStats, RowConflicts};
 pub use plan::CsvPlan;

@@ -4,29 +4,33 @@
 //! all that `calamine` would keep in memory before that sees the file, and the cells are read one by one.
 
 mod cell;
+mod formulas;
 mod limits;
+mod merged;
 mod package;
 mod sheet;
 
 #[cfg(test)]
 mod tests;
 
-use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, Read, Write};
 use std::sync::{Mutex, PoisonError};
 
 use calamine::{DataRef, Reader, SheetType, Xlsx, XlsxError};
 use thiserror::Error;
 
 pub use limits::{Excess, WorkbookLimits};
+use merged::MergedCells;
 use package::CheckedPackage;
 pub use sheet::ConvertedSheet;
 
 use crate::csv::{excerpt, shell_quote};
 
 const SHOWN_SHEETS: usize = 20;
+const RECALCULATE: &str = "open the workbook in a spreadsheet, recalculate it (Ctrl+Shift+F9 in LibreOffice), and save it";
 
-/// A process converts one workbook at a time, so that the limits hold for all uploads together.
+/// A process converts one workbook at a time, so that the limits of memory and of disk space hold for all uploads
+/// together.
 static CONVERSION: Mutex<()> = Mutex::new(());
 
 type Workbook = Xlsx<CheckedPackage>;
@@ -47,6 +51,12 @@ pub enum WorkbookError {
         "cannot use a temporary file for the workbook: {0}; set TMPDIR to a directory with free space"
     )]
     TemporaryFile(io::Error),
+    #[error(transparent)]
+    Read(io::Error),
+    #[error(
+        "the workbook's formulas have never been calculated, and all hold 0, such as that in {0}; {RECALCULATE}"
+    )]
+    Uncalculated(String),
     #[error("the workbook has no cells with values")]
     Empty,
     #[error("several sheets have data; choose one with {}", list_choices(.0))]
@@ -81,16 +91,34 @@ fn list_choices(sheets: &[String]) -> String {
 /// # Errors
 /// When the file is no intact workbook, exceeds a limit, or the sheet is unknown.
 pub fn convert_sheet(
-    file: File,
+    source: &mut dyn Read,
     sheet: Option<&str>,
     limits: &WorkbookLimits,
     csv: &mut dyn Write,
 ) -> Result<ConvertedSheet, WorkbookError> {
     let _only_conversion = CONVERSION.lock().unwrap_or_else(PoisonError::into_inner);
 
-    let mut workbook = Xlsx::new(package::check(file, limits)?)?;
+    let package = package::check(package::copy(source, limits)?, limits)?;
+    let features = package.features;
+    let mut workbook = Xlsx::new(package)?;
     let name = choose_sheet(&mut workbook, sheet)?;
-    sheet::write_csv(&mut workbook, &name, limits, csv)
+
+    let formula_note = if features.has_formulas {
+        formulas::check(&mut workbook, &name, features.asks_for_calculation)?
+    } else {
+        None
+    };
+    let ranges = if features.has_merged_cells {
+        workbook.merge_cells_by_sheet_name(&name)?
+    } else {
+        Vec::new()
+    };
+
+    let sheet = sheet::write_csv(&mut workbook, &name, MergedCells::new(ranges), limits, csv)?;
+    Ok(ConvertedSheet {
+        formula_note,
+        ..sheet
+    })
 }
 
 fn choose_sheet(workbook: &mut Workbook, wanted: Option<&str>) -> Result<String, WorkbookError> {

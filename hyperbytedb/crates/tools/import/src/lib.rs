@@ -343,12 +343,17 @@ impl ImportCommand {
         if bucket.is_some_and(|bucket| bucket.prints_columns) {
             table::print_columns(open()?, &options, plan.as_ref().ok());
         }
-        let plan = plan.map_err(|error| match self.bucket {
-            Some(_) => input.error(advice::describe_for_bucket(&error)),
-            None => input.error(error),
+        let sheet = input.sheet.as_ref();
+        let formula_note = sheet.and_then(|sheet| sheet.formula_note.clone());
+        let plan = plan.map_err(|error| match (bucket, &formula_note) {
+            (Some(_), _) => input.error(advice::describe_for_bucket(&error)),
+            (None, Some(note)) => input.error(format!("{error}. Note that {note}")),
+            (None, None) => input.error(error),
         })?;
 
-        let sheet_note = input.sheet.as_ref().and_then(|sheet| sheet.note.clone());
+        let mut notes = plan.notes();
+        notes.extend(sheet.into_iter().flat_map(|sheet| sheet.notes.clone()));
+        notes.extend(formula_note);
         let points = plan.points(open()?)?;
         consume(DetectedInput {
             records: &mut CsvRecords::new(points, interruption, self.bucket.is_some()),
@@ -356,7 +361,7 @@ impl ImportCommand {
             is_stream: false,
             precision: "ns",
             is_own_export: false,
-            notes: plan.notes().into_iter().chain(sheet_note).collect(),
+            notes,
             plan: Some(&plan),
         })
     }

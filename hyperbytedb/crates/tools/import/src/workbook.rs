@@ -1,6 +1,6 @@
 //! A workbook as a source of points: replaces the input by the CSV of one of its sheets.
 
-use std::io::{self, BufWriter};
+use std::io::BufWriter;
 
 use client::output::CommandError;
 use file_formats::FileFormat;
@@ -30,10 +30,6 @@ pub fn open_text(
     }
 
     let no_room = |error| input.error(WorkbookError::TemporaryFile(error));
-    // An archive is read from its end, which a pipe does not allow.
-    let mut archive = tempfile::tempfile().map_err(no_room)?;
-    io::copy(&mut WithoutPauses(text.reader), &mut archive).map_err(|error| input.error(error))?;
-
     let limits = if input.is_upload {
         WorkbookLimits::UPLOAD
     } else {
@@ -41,7 +37,8 @@ pub fn open_text(
     };
     let csv = tempfile::tempfile().map_err(no_room)?;
     let name = command.csv.sheet.as_deref();
-    let sheet = convert_sheet(archive, name, &limits, &mut BufWriter::new(&csv))
+    let mut archive = WithoutPauses(text.reader);
+    let sheet = convert_sheet(&mut archive, name, &limits, &mut BufWriter::new(&csv))
         .map_err(|error| input.error(error))?;
 
     input.replace_by_sheet(csv, sheet);

@@ -222,7 +222,7 @@ impl RowSample {
         let mut rows = self.rows.iter().filter(|row| {
             !row.cell(0).starts_with("# ") && row.len() + 1 >= length && row.width() * 2 > length
         });
-        let has_values = |row: &Record| row.cells().any(|cell| is_number(cell) || is_time(cell));
+        let has_values = |row: &Record| row.cells().any(is_number_or_time);
         // A header names more columns than a row of group titles above it, and no fewer than the units below it.
         let header = rows
             .clone()
@@ -289,6 +289,10 @@ fn guess_table(samples: &[RowSample]) -> Option<(&RowSample, &Record, usize)> {
 pub(super) fn resembles_time(text: &str) -> bool {
     text.starts_with(|ch: char| ch.is_ascii_digit() || ch == '-')
         || text.bytes().filter(u8::is_ascii_digit).count() >= 4
+}
+
+pub(crate) fn is_number_or_time(cell: &str) -> bool {
+    is_number(cell) || is_time(cell)
 }
 
 fn is_number(cell: &str) -> bool {

@@ -1,6 +1,6 @@
 //! Writes the value of a cell in the notation that [`crate::csv::SheetShape`] describes.
 
-use calamine::{DataRef, ExcelDateTime};
+use calamine::{DataRef, ExcelDateTime, Style};
 use chrono::{DateTime, NaiveTime, Timelike};
 
 use crate::csv::ERROR_CELL;
@@ -13,6 +13,87 @@ const EPOCH_FROM_1904: i64 = 24_107;
 const FALSE_LEAP_DAY: i64 = 60;
 /// That of the year 10000, which a spreadsheet cannot show.
 const MAX_SERIAL: f64 = 2_958_466.0;
+
+/// The built-in formats of East Asia for a time of day, whose codes a workbook does not state.
+const EAST_ASIAN_CLOCK_FORMATS: [u32; 2] = [32, 33];
+
+/// Counts the cells that a message is about.
+#[derive(Default)]
+pub(super) struct CellCount {
+    count: u64,
+    /// The row and the column, from 0.
+    first: Option<(u32, u32)>,
+}
+
+impl CellCount {
+    pub(super) fn add(&mut self, position: (u32, u32)) {
+        self.count += 1;
+        self.first.get_or_insert(position);
+    }
+
+    /// A name such as `B4`.
+    pub(super) fn first_name(&self) -> Option<String> {
+        let (row, column) = self.first?;
+        let mut name = (u64::from(row) + 1).to_string();
+        for rest in std::iter::successors(Some(column), |rest| (rest / 26).checked_sub(1)) {
+            name.insert(0, char::from(b'A' + (rest % 26) as u8));
+        }
+        Some(name)
+    }
+
+    pub(super) fn describe(&self) -> Option<String> {
+        let name = self.first_name()?;
+        Some(match self.count {
+            1 => format!("cell {name}"),
+            count => format!("{count} cells, such as {name}"),
+        })
+    }
+}
+
+/// Returns true if a style shows a time of day, but no date.
+pub(super) fn shows_only_clock(style: &Style) -> bool {
+    let Some(format) = &style.number_format else {
+        return false;
+    };
+    if format
+        .format_id
+        .is_some_and(|id| EAST_ASIAN_CLOCK_FORMATS.contains(&id))
+    {
+        return true;
+    }
+
+    let mut has_clock = false;
+    let mut symbols = format.format_code.chars();
+    while let Some(symbol) = symbols.next() {
+        match symbol.to_ascii_lowercase() {
+            '"' => _ = symbols.find(|symbol| *symbol == '"'),
+            '[' => _ = symbols.find(|symbol| *symbol == ']'),
+            '\\' | '_' | '*' => _ = symbols.next(),
+            ';' => break,
+            'h' | 's' => has_clock = true,
+            'd' | 'y' | 'e' | 'g' | 'b' => return false,
+            _ => {}
+        }
+    }
+    has_clock
+}
+
+/// The time of day that a cell shows, if its number has run past midnight, as in a column filled with `=B2+1/24`. From
+/// 1970 on, the number is a whole date instead, and a duration shows all its hours.
+pub(super) fn format_overrun_clock(value: &DataRef<'_>, counts_from_1904: bool) -> Option<String> {
+    let DataRef::DateTime(time) = value else {
+        return None;
+    };
+    let epoch = if counts_from_1904 {
+        EPOCH_FROM_1904
+    } else {
+        EPOCH_FROM_1900
+    };
+
+    let serial_ms = (time.as_f64() * DAY_MS as f64).round() as i64;
+    let has_overrun = !time.is_duration() && (DAY_MS..epoch * DAY_MS).contains(&serial_ms);
+    has_overrun.then(|| quote(&format_duration(serial_ms % DAY_MS)))
+}
 
 pub(super) fn is_error(value: &DataRef<'_>) -> bool {
     match value {

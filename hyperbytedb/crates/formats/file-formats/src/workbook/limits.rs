@@ -16,7 +16,7 @@ pub struct WorkbookLimits {
     pub(super) unpacked_bytes: u64,
     /// The XML of the shared strings, all of which are kept in memory.
     pub(super) string_bytes: u64,
-    /// An estimate of the memory for the styles, the names and the list of sheets.
+    /// An estimate of the memory for the styles, the names, the merged ranges and the list of sheets.
     pub(super) definition_bytes: u64,
     /// The sheet as CSV. Many cells can repeat one long shared string.
     pub(super) csv_bytes: u64,
@@ -68,7 +68,7 @@ pub enum Excess {
     Unpacked(u64),
     #[error("the workbook's shared strings have more than {} MiB", .0 / MIB)]
     Strings(u64),
-    #[error("the workbook's styles and names need more than {} MiB", .0 / MIB)]
+    #[error("the workbook's styles, names and merged cells need more than {} MiB", .0 / MIB)]
     Definitions(u64),
     #[error("a cell or another item of the workbook has more than {} MiB", .0 / MIB)]
     Item(u64),

@@ -2,7 +2,7 @@
 //!
 //! `calamine` has no limits for these, although it reserves little for a `count` attribute:
 //!
-//! - It keeps all shared strings, styles, defined names and relationships.
+//! - It keeps all shared strings, styles, defined names, relationships and merged ranges.
 //! - It copies a font and a number format into each style that uses them, and a path into each sheet.
 //! - It buffers each tag, text and cell whole, and the names of all open elements.
 //!
@@ -12,9 +12,9 @@
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::fs::File;
-use std::io::{self, BufReader, Read, Seek, SeekFrom, Take};
+use std::io::{self, BufReader, Read, Seek, SeekFrom, Take, Write};
 
-use quick_xml::events::Event;
+use quick_xml::events::{BytesStart, Event};
 use zip::{ZipArchive, ZipWriter};
 
 use super::{Excess, WorkbookError, WorkbookLimits};
@@ -28,8 +28,10 @@ const MAX_DEPTH: usize = 64;
 /// The memory that `calamine` needs for an entry, beside its text.
 const STRING_OVERHEAD: u64 = 24;
 const DEFINITION_OVERHEAD: u64 = 512;
-/// A sheet is read once to see whether it has data, and once to convert it.
-const MAX_READS_OF_PART: u32 = 6;
+const MERGED_RANGE_BYTES: u64 = 48;
+/// A sheet is read to see whether it has data, for its formulas, for its merged cells, and to convert it.
+const MAX_READS_OF_PART: u32 = 8;
+const COPY_BUFFER_BYTES: usize = 64 << 10;
 
 /// The root elements of the parts that the cells need. Images, charts, the theme and the like are left out.
 const NEEDED_ROOTS: [&str; 5] = [
@@ -45,6 +47,32 @@ const NEEDED_ROOTS: [&str; 5] = [
 pub(super) struct CheckedPackage {
     file: File,
     seek_counts: HashMap<u64, u32>,
+    pub(super) features: Features,
+}
+
+/// What some part of a workbook has. It saves the other workbooks a pass over their sheet.
+#[derive(Debug, Default, Clone, Copy)]
+pub(super) struct Features {
+    pub(super) has_formulas: bool,
+    pub(super) has_merged_cells: bool,
+    /// Programs that write formulas without calculating them leave that to the spreadsheet.
+    pub(super) asks_for_calculation: bool,
+}
+
+impl Features {
+    fn observe(&mut self, name: &str, tag: &BytesStart<'_>) {
+        match name {
+            "f" => self.has_formulas = true,
+            "mergeCell" => self.has_merged_cells = true,
+            "calcPr" => {
+                self.asks_for_calculation |= matches!(
+                    tag.try_get_attribute("fullCalcOnLoad"),
+                    Ok(Some(flag)) if flag.value == "1" || flag.value == "true"
+                );
+            }
+            _ => {}
+        }
+    }
 }
 
 impl Read for CheckedPackage {
@@ -91,10 +119,28 @@ impl Seek for RationedReader<'_> {
     }
 }
 
+/// Copies an archive to a file, because it is read from its end. The source may unpack gzip, and so have any size.
+pub(super) fn copy(source: &mut dyn Read, limits: &WorkbookLimits) -> Result<File, WorkbookError> {
+    let mut file = tempfile::tempfile().map_err(WorkbookError::TemporaryFile)?;
+    let mut buffer = vec![0; COPY_BUFFER_BYTES];
+    let mut copied_bytes = 0;
+    loop {
+        let chunk = match source.read(&mut buffer) {
+            Ok(0) => return Ok(file),
+            Ok(count) => &buffer[..count],
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+            Err(error) => return Err(WorkbookError::Read(error)),
+        };
+
+        copied_bytes += chunk.len() as u64;
+        limits.check(copied_bytes, limits.unpacked_bytes, Excess::Unpacked)?;
+        file.write_all(chunk)
+            .map_err(WorkbookError::TemporaryFile)?;
+    }
+}
+
 pub(super) fn check(file: File, limits: &WorkbookLimits) -> Result<CheckedPackage, WorkbookError> {
     let file_bytes = file.metadata().map_err(WorkbookError::TemporaryFile)?.len();
-    limits.check(file_bytes, limits.unpacked_bytes, Excess::Unpacked)?;
-
     let remaining_bytes = Cell::new(MAX_DIRECTORY_BYTES);
     let reader = RationedReader {
         file: BufReader::new(file),
@@ -129,6 +175,7 @@ pub(super) fn check(file: File, limits: &WorkbookLimits) -> Result<CheckedPackag
     Ok(CheckedPackage {
         file,
         seek_counts: HashMap::new(),
+        features: usage.features,
     })
 }
 
@@ -143,6 +190,7 @@ enum Element {
     Sheet,
     Relationship,
     DefinedName,
+    MergedRange,
     Other,
 }
 
@@ -156,6 +204,7 @@ impl Element {
             "sheet" => Self::Sheet,
             "Relationship" => Self::Relationship,
             "definedName" => Self::DefinedName,
+            "mergeCell" => Self::MergedRange,
             _ => Self::Other,
         }
     }
@@ -171,6 +220,7 @@ struct Usage {
     longest_style_part: u64,
     sheets: u64,
     longest_relationship: u64,
+    features: Features,
 }
 
 impl Usage {
@@ -192,9 +242,12 @@ impl Usage {
             Element::Relationship => {
                 self.longest_relationship = self.longest_relationship.max(bytes)
             }
-            Element::DefinedName => {}
+            Element::DefinedName | Element::MergedRange => {}
         }
-        self.definition_bytes += bytes + DEFINITION_OVERHEAD;
+        self.definition_bytes += match element {
+            Element::MergedRange => MERGED_RANGE_BYTES,
+            _ => bytes + DEFINITION_OVERHEAD,
+        };
 
         // A style has the text of a font and that of a number format, and a path has a folder and a name.
         let copies =
@@ -255,6 +308,7 @@ impl<'a> PartScanner<'a> {
                             self.usage.unpacked_bytes.saturating_add(declared_bytes),
                         )?;
                     }
+                    self.usage.features.observe(name.as_ref(), &tag);
                     self.open_element(Element::from_name(name.as_ref()), start)?;
                 }
                 Event::End(_) => self.close_element()?,

@@ -4,8 +4,9 @@ use std::io::Write;
 
 use calamine::DataRef;
 
-use super::cell::{format_cell, is_error};
+use super::cell::{CellCount, format_cell, format_overrun_clock, is_error, shows_only_clock};
 use super::limits::{MAX_COLUMNS, MAX_ROWS};
+use super::merged::{MergedCells, Row};
 use super::{Excess, Workbook, WorkbookError, WorkbookLimits, is_blank};
 use crate::csv::{SheetShape, excerpt};
 
@@ -13,13 +14,16 @@ use crate::csv::{SheetShape, excerpt};
 #[derive(Debug, Clone)]
 pub struct ConvertedSheet {
     pub shape: SheetShape,
-    /// Tells the user of the cells with an error.
-    pub note: Option<String>,
+    /// Tell the user of the cells that do not simply give their value.
+    pub notes: Vec<String>,
+    /// Tells of the formulas without a result, which may also be the cause of a refusal.
+    pub formula_note: Option<String>,
 }
 
 pub(super) fn write_csv(
     workbook: &mut Workbook,
     name: &str,
+    merged: MergedCells,
     limits: &WorkbookLimits,
     csv: &mut dyn Write,
 ) -> Result<ConvertedSheet, WorkbookError> {
@@ -27,41 +31,63 @@ pub(super) fn write_csv(
     let mut writer = SheetWriter {
         csv,
         limits,
+        merged,
         last: None,
+        cells: Row::new(),
+        pending_bytes: 0,
+        written_row: 0,
         columns: 0,
         filled_rows: 0,
         bytes: 0,
     };
     let mut error_count = 0_u64;
     let mut first_error = None;
+    let mut overrun_clocks = CellCount::default();
 
     let mut cells = workbook.worksheet_cells_reader(name)?;
-    while let Some(cell) = cells.next_cell()? {
+    let clock_styles: Vec<bool> = cells.styles().iter().map(shows_only_clock).collect();
+    while let Some((cell, style)) = cells.next_cell_with_style_id()? {
         let value = cell.get_value();
         if is_blank(value) {
             continue;
         }
 
         let (row, column) = cell.get_position();
-        writer.add(row, column, &format_cell(value, counts_from_1904))?;
+        if clock_styles.get(style) == Some(&true)
+            && let Some(clock) = format_overrun_clock(value, counts_from_1904)
+        {
+            overrun_clocks.add((row, column));
+            writer.add(row, column, clock)?;
+        } else {
+            writer.add(row, column, format_cell(value, counts_from_1904))?;
+        }
         if is_error(value) {
             error_count += 1;
             first_error.get_or_insert_with(|| describe_error(value, row));
         }
     }
+    writer.write_row()?;
     writer.write(b"\n")?;
     writer.csv.flush().map_err(WorkbookError::TemporaryFile)?;
+
+    let error_note = first_error.map(|example| match error_count {
+        1 => format!("1 cell has an error, {example}, and counts as missing"),
+        count => format!("{count} cells have an error, such as {example}, and count as missing"),
+    });
+    let clock_note = overrun_clocks.describe().map(|cells| {
+        format!(
+            "a time of day of 24 hours or more counts as the time that its cell shows ({cells}); if 24:00 or a duration \
+             is meant, give the cells the format [h]:mm"
+        )
+    });
+    let notes = [error_note, clock_note, writer.merged.note()];
 
     Ok(ConvertedSheet {
         shape: SheetShape {
             columns: writer.columns as usize,
         },
-        note: first_error.map(|example| match error_count {
-            1 => format!("1 cell has an error, {example}, and counts as missing"),
-            count => {
-                format!("{count} cells have an error, such as {example}, and count as missing")
-            }
-        }),
+        notes: notes.into_iter().flatten().collect(),
+        formula_note: None,
     })
 }
 
@@ -78,19 +104,26 @@ struct SheetWriter<'a> {
     limits: &'a WorkbookLimits,
     /// The row and the column of the latest cell, from 0.
     last: Option<(u32, u32)>,
+    /// The cells of that row, which are not yet written.
+    cells: Row,
+    pending_bytes: u64,
+    written_row: u32,
+    merged: MergedCells,
     columns: u32,
     filled_rows: u64,
     bytes: u64,
 }
 
 impl SheetWriter<'_> {
-    fn add(&mut self, row: u32, column: u32, text: &str) -> Result<(), WorkbookError> {
+    fn add(&mut self, row: u32, column: u32, text: String) -> Result<(), WorkbookError> {
         if row >= MAX_ROWS || self.last.is_some_and(|last| last >= (row, column)) {
             return Err(WorkbookError::unreadable("its cells are out of order"));
         }
 
-        let (last_row, last_column) = self.last.unwrap_or_default();
-        let begins_row = self.last.is_none() || row > last_row;
+        let begins_row = self.last.is_none_or(|(last_row, _)| row > last_row);
+        if begins_row {
+            self.write_row()?;
+        }
         self.last = Some((row, column));
         self.filled_rows += u64::from(begins_row);
         self.columns = self.columns.max(column.saturating_add(1));
@@ -103,13 +136,32 @@ impl SheetWriter<'_> {
             Excess::Cells,
         )?;
 
-        if begins_row {
-            self.repeat(b'\n', row - last_row)?;
-            self.repeat(b',', column)?;
-        } else {
+        self.pending_bytes += text.len() as u64;
+        self.cells.push((column, text));
+        limits.check(
+            self.bytes + self.pending_bytes,
+            limits.csv_bytes,
+            Excess::Text,
+        )
+    }
+
+    fn write_row(&mut self) -> Result<(), WorkbookError> {
+        let Some((row, _)) = self.last else {
+            return Ok(());
+        };
+        let mut cells = std::mem::take(&mut self.cells);
+        self.pending_bytes = 0;
+        self.merged.fill(row, &mut cells);
+
+        self.repeat(b'\n', row - self.written_row)?;
+        self.written_row = row;
+        let mut last_column = 0;
+        for (column, text) in cells {
             self.repeat(b',', column - last_column)?;
+            self.write(text.as_bytes())?;
+            last_column = column;
         }
-        self.write(text.as_bytes())
+        Ok(())
     }
 
     fn repeat(&mut self, byte: u8, count: u32) -> Result<(), WorkbookError> {

@@ -1,6 +1,6 @@
 //! Tests workbooks that are put together from their XML.
 
-use std::io::{Cursor, Seek};
+use std::io::Cursor;
 
 use proptest::prelude::*;
 use zip::write::SimpleFileOptions;
@@ -24,7 +24,7 @@ const SMALL: WorkbookLimits = WorkbookLimits {
     ..WorkbookLimits::UPLOAD
 };
 
-/// The parts of a workbook. Style 1 is a date, and style 2 a time of day.
+/// The parts of a workbook. Style 1 is a date, style 2 a time of day, and style 3 a duration.
 #[derive(Default)]
 struct Book {
     sheets: Vec<String>,
@@ -32,6 +32,7 @@ struct Book {
     styles: String,
     properties: String,
     more_sheets: String,
+    merged: Vec<&'static str>,
 }
 
 impl Book {
@@ -53,6 +54,11 @@ impl Book {
         let mut parts = Vec::new();
         let mut sheets = String::new();
         let mut links = String::new();
+        let ranges = self
+            .merged
+            .iter()
+            .map(|range| format!(r#"<mergeCell ref="{range}"/>"#));
+        let merged: String = ranges.collect();
         for (index, rows) in self.sheets.iter().enumerate() {
             sheets += &format!(r#"<sheet name="S{index}" r:id="r{index}"/>"#);
             links += &format!(
@@ -60,7 +66,7 @@ impl Book {
             );
             parts.push((
                 format!("xl/{index}.xml"),
-                format!("<worksheet><sheetData>{rows}</sheetData></worksheet>"),
+                format!("<worksheet><sheetData>{rows}</sheetData><mergeCells>{merged}</mergeCells></worksheet>"),
             ));
         }
 
@@ -74,8 +80,7 @@ impl Book {
         let root = format!(
             r#"<Relationship Id="r" Type="{RELATIONSHIPS}/officeDocument" Target="xl/workbook.xml"/>"#
         );
-        let formats =
-            r#"<cellXfs><xf numFmtId="0"/><xf numFmtId="22"/><xf numFmtId="20"/></cellXfs>"#;
+        let formats = r#"<cellXfs><xf numFmtId="0"/><xf numFmtId="22"/><xf numFmtId="20"/><xf numFmtId="46"/></cellXfs>"#;
         let others = [
             (
                 "_rels/.rels",
@@ -130,12 +135,8 @@ fn number(style: u8, number: f64) -> String {
 }
 
 fn convert(bytes: &[u8], sheet: Option<&str>) -> Result<(Vec<u8>, ConvertedSheet), WorkbookError> {
-    let mut file = tempfile::tempfile().unwrap();
-    file.write_all(bytes).unwrap();
-    file.rewind().unwrap();
-
     let mut csv = Vec::new();
-    let sheet = convert_sheet(file, sheet, &SMALL, &mut csv)?;
+    let sheet = convert_sheet(&mut &*bytes, sheet, &SMALL, &mut csv)?;
     Ok((csv, sheet))
 }
 
@@ -194,7 +195,7 @@ fn cells_give_their_values_whatever_notation_the_texts_have() {
     }
 
     let (_, sheet) = convert(&book.pack(), None).unwrap();
-    assert!(sheet.note.unwrap().contains(r##""#DIV/0!" (line 2)"##));
+    assert!(sheet.notes[0].contains(r##""#DIV/0!" (line 2)"##));
 }
 
 #[test]
@@ -205,7 +206,7 @@ fn dates_from_1900_and_from_1904_are_combined_with_their_times_in_the_given_zone
             ..Book::with_rows(&[
                 ["Datum", "Uhrzeit", "v"].map(text).to_vec(),
                 vec![number(1, day), number(2, 13.0 / 24.0), number(0, 1.0)],
-                vec![number(1, day), number(2, 1.0), number(0, 2.0)],
+                vec![number(1, day), number(3, 1.0), number(0, 2.0)],
             ])
         };
         let options = CsvOptions {
@@ -283,6 +284,10 @@ fn workbook_past_a_limit_is_refused_with_that_limit() {
             .collect(),
         ..Book::with_sheet(String::new())
     };
+    let many_ranges = Book {
+        merged: vec!["A1:A2"; 30_000],
+        ..Book::with_sheet(cell("A1"))
+    };
     let sparse: String = (1..20).map(|row| cell(&format!("ZZ{row}"))).collect();
 
     for (book, message) in [
@@ -303,12 +308,100 @@ fn workbook_past_a_limit_is_refused_with_that_limit() {
         ),
         (repeated_string, "MiB of text"),
         (many_strings, "shared strings"),
-        (copied_font, "styles and names"),
+        (copied_font, "styles, names and"),
+        (many_ranges, "merged cells need"),
         (shared_cells, "share their cells"),
     ] {
         let error = convert(&book.pack(), None).unwrap_err().to_string();
         assert!(error.contains(message), "{message}: {error}");
     }
+}
+
+#[test]
+fn source_past_the_limit_is_not_read_to_its_end() {
+    let size = 4 * SMALL.unpacked_bytes;
+    let mut source = io::repeat(0).take(size);
+
+    let error = convert_sheet(&mut source, None, &SMALL, &mut Vec::new()).unwrap_err();
+
+    assert!(error.to_string().contains("unpacks to more"), "{error}");
+    assert!(source.limit() > size / 2);
+}
+
+#[test]
+fn merged_date_and_tag_go_to_all_their_rows_but_a_merged_title_or_header_is_not_repeated() {
+    let gap = || "<c/>".to_string();
+    let book = Book {
+        merged: vec![
+            "C7:C9", "A1:D2", "A3:A4", "B3:B4", "C3:C4", "A5:A8", "C5:C6",
+        ],
+        ..Book::with_rows(&[
+            vec![text("Report")],
+            vec![],
+            ["Date", "Time", "room", "v"].map(text).to_vec(),
+            vec![gap(), gap(), gap(), text("kWh")],
+            vec![number(1, DAY), number(2, 0.5), text("hall"), number(0, 1.0)],
+            vec![gap(), number(2, 0.0), gap(), number(0, 2.0)],
+            vec![gap(), number(2, 0.5), text("attic"), number(0, 3.0)],
+            vec![gap(), number(2, 0.0), gap(), number(0, 4.0)],
+            vec![],
+            vec![number(1, DAY), number(2, 0.5), gap(), number(0, 5.0)],
+        ])
+    };
+    let options = CsvOptions {
+        tags: Some(vec!["room".to_string()]),
+        ..CsvOptions::default()
+    };
+
+    let midnight = NOON - 12 * 3_600_000_000_000;
+    assert_eq!(
+        import(&book, options),
+        format!(
+            "m,room=hall v=1 {NOON}\nm,room=hall v=2 {midnight}\nm,room=attic v=3 {NOON}\n\
+             m,room=attic v=4 {midnight}\nm v=5 {NOON}\n"
+        )
+    );
+    let (_, sheet) = convert(&book.pack(), None).unwrap();
+    assert!(sheet.notes[0].contains("5 cells, such as A6"), "{sheet:?}");
+}
+
+#[test]
+fn formulas_without_a_result_are_reported_and_those_with_only_placeholders_are_refused() {
+    const CALCULATE: &str = r#"<calcPr fullCalcOnLoad="1"/>"#;
+    let formula_note = |properties: &str, results: [&str; 2]| {
+        let formulas = results.map(|result| format!("<c><f>A1*2</f>{result}</c>"));
+        let book = Book {
+            properties: properties.to_string(),
+            ..Book::with_rows(&[vec![number(0, 1.0), formulas.concat()]])
+        };
+        convert(&book.pack(), None).map(|(_, sheet)| sheet.formula_note)
+    };
+
+    let note = formula_note(CALCULATE, ["<v/>", ""]).unwrap().unwrap();
+    assert!(note.contains("2 cells, such as B1"), "{note}");
+
+    let refusal = formula_note(CALCULATE, ["<v>0</v>"; 2]).unwrap_err();
+    assert!(refusal.to_string().contains("B1; open the"), "{refusal}");
+
+    assert_eq!(formula_note("", ["<v>0</v>"; 2]).unwrap(), None);
+    assert_eq!(
+        formula_note(CALCULATE, ["<v>0</v>", "<v>2</v>"]).unwrap(),
+        None
+    );
+}
+
+#[test]
+fn time_of_day_past_midnight_gives_what_it_shows_but_a_duration_or_a_whole_date_keeps_its_value() {
+    let cells = [(2, 1.0), (2, 2.25), (3, 1.25), (2, DAY + 0.5), (1, 61.5)];
+    let book = Book::with_rows(&[cells.map(|(style, serial)| number(style, serial)).to_vec()]);
+
+    let (csv, sheet) = convert(&book.pack(), None).unwrap();
+
+    assert_eq!(
+        String::from_utf8(csv).unwrap().replace('"', ""),
+        "00:00:00,06:00:00,30:00:00,2026-01-31 12:00:00,1900-03-01 12:00:00\n"
+    );
+    assert!(sheet.notes[0].contains("2 cells, such as A1"), "{sheet:?}");
 }
 
 #[test]
