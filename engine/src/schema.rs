@@ -6,6 +6,11 @@ use arrow_schema::{DataType, Field, TimeUnit};
 use sql_protocol::{Column, ColumnType, Table};
 use sql_syntax::quote_identifier;
 
+/// The database of the views that exist only for one statement.
+pub const INTERNAL_DATABASE: &str = "_hyperbytedb";
+/// The node's tables have lower ids than those that exist only for one statement.
+pub const FIRST_TEMPORARY_ID: u32 = u32::MAX / 2;
+
 #[must_use]
 pub fn stream_name(table_id: u32) -> String {
     format!("t{table_id}")

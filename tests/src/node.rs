@@ -93,6 +93,14 @@ impl Sandbox {
             .push((section.to_string(), key.to_string(), value.to_string()));
     }
 
+    /// Sets an environment variable for the programs.
+    #[must_use]
+    pub fn with_variable(mut self, name: &str, value: &str) -> Self {
+        self.launcher
+            .splice(..0, ["env".into(), format!("{name}={value}")]);
+        self
+    }
+
     /// Removes a configuration key.
     pub fn unset(&mut self, section: &str, key: &str) {
         self.settings

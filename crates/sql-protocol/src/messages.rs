@@ -62,6 +62,9 @@ pub struct Start {
     /// Turns off every check above the sandbox. Only tests of the sandbox set this; a node never does.
     #[prost(bool, tag = "6")]
     pub skip_statement_checks: bool,
+    /// Narrows reads even where that costs more than it saves. Tests set this to get by with small tables.
+    #[prost(bool, tag = "7")]
+    pub ignore_costs: bool,
 }
 
 /// Applies `changes`, then runs one statement.

@@ -6,7 +6,7 @@
 
 use serde_json::Value as Json;
 
-use super::step::{Columns, column_names, join_keys, list, text};
+use super::step::{Columns, column_names, join_keys, keeps_rows, kind, list, text};
 use super::value::Value;
 
 /// If `join` is an `ASOF` join that returns no right row without a match, returns the pairs of a left and a right tag
@@ -29,6 +29,25 @@ pub(super) fn equal_tags(
             },
         )
         .collect()
+}
+
+/// Returns true if an `ASOF` join at or beneath `step` gets rows that an earlier join may have repeated.
+///
+/// ClickHouse misreads a nullable time in a block that stores its repeated values only once. Whether a block does that
+/// depends on its share of repeats, so a narrower read could turn a right answer into a wrong one.
+pub(super) fn has_asof_join_of_repeated_rows(step: &Json) -> bool {
+    let children = list(step, "Plans");
+    if text(step, "Strictness") == "ASOF" {
+        children.iter().any(may_repeat_rows)
+    } else {
+        children.iter().any(has_asof_join_of_repeated_rows)
+    }
+}
+
+fn may_repeat_rows(step: &Json) -> bool {
+    kind(step).contains("Join")
+        || !keeps_rows(step)
+        || list(step, "Plans").iter().any(may_repeat_rows)
 }
 
 /// The pairs of keys before the last one, which is the inequality.

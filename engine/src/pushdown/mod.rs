@@ -14,6 +14,8 @@
 //! Three shortcuts need more than a scan that is wide enough. The newest rows, and the top rows that `ranking` finds,
 //! suffice only if the conditions are known exactly. `partials` replaces rows by aggregates.
 //!
+//! All reads of one stream get the same rows. Where their needs differ much, `reads` gives each a stream of its own.
+//!
 //! The plan also shows what joins need. `asof` narrows the right side of an `ASOF JOIN`, and `join_order` decides which
 //! side of another join is kept in memory.
 
@@ -27,6 +29,7 @@ mod partials;
 mod pattern;
 mod plan;
 mod ranking;
+mod reads;
 mod rows;
 mod sets;
 mod step;
@@ -51,6 +54,8 @@ use self::partials::PartialScan;
 pub use self::partials::PartialTable;
 use self::plan::Plan;
 use self::ranking::Ranking;
+pub use self::reads::Copies;
+use self::reads::Read;
 use self::rows::RowSet;
 pub use self::table_filters::table_filters;
 use self::value::Scope;
@@ -116,6 +121,11 @@ impl TableScan {
 pub struct ScanPlan {
     pub tables: BTreeMap<u32, TableScan>,
     pub clock: ClockUse,
+    /// The plans of the scalar subqueries, and then that of the statement.
+    plans: Vec<Plan>,
+    /// The reads in those plans. There are none if they must not be narrowed one by one.
+    reads: Vec<Read>,
+    copies: Copies,
     /// The names and types of the result's columns.
     result: Vec<(String, String)>,
     /// By the id of their partial table.
@@ -153,15 +163,38 @@ impl ScanPlan {
         columns: Vec<u32>,
         clock_ticked: bool,
     ) -> Option<OpenScan> {
-        let mut request = OpenScan {
-            table_id,
+        let Some(scan) = self.tables.get(&table_id) else {
+            return (!self.needs_no_rows).then(|| self.request_all(table_id, columns));
+        };
+
+        let request = self.request_for(table_id, scan, columns, clock_ticked);
+        (!request.ranges.is_empty() || !request.newest.is_empty()).then_some(request)
+    }
+
+    fn request_all(&self, table_id: u32, columns: Vec<u32>) -> OpenScan {
+        OpenScan {
+            table_id: self.source_id(table_id),
             columns,
             ranges: vec![ScanRange::ALL],
             ..OpenScan::default()
-        };
-        let Some(mut scan) = self.tables.get(&table_id).cloned() else {
-            return (!self.needs_no_rows).then_some(request);
-        };
+        }
+    }
+
+    /// The id of the table of which this one is a copy, or else its own.
+    fn source_id(&self, table_id: u32) -> u32 {
+        self.copies.get(&table_id).copied().unwrap_or(table_id)
+    }
+
+    fn request_for(
+        &self,
+        table_id: u32,
+        scan: &TableScan,
+        columns: Vec<u32>,
+        clock_ticked: bool,
+    ) -> OpenScan {
+        let mut request = self.request_all(table_id, columns);
+        let mut scan = scan.clone();
+
         // The node must count exactly the rows that will pass the filters.
         scan.expand_newest(|newest| !newest.rows.is_widened && !self.clock.is_read);
         if !self.clock.is_read {
@@ -184,7 +217,7 @@ impl ScanPlan {
         if let Some(partial) = self.partials.get(&table_id) {
             partial.translate(&mut request);
         }
-        (!request.ranges.is_empty() || !request.newest.is_empty()).then_some(request)
+        request
     }
 
     fn add(&mut self, table_id: u32, scan: TableScan) {
@@ -203,6 +236,8 @@ impl ScanPlan {
     fn merge(&mut self, other: Self) {
         self.averages_integers |= other.averages_integers;
         self.joins.extend(other.joins);
+        self.plans.extend(other.plans);
+        self.reads.extend(other.reads);
         for (table_id, scan) in other.tables {
             self.add(table_id, scan);
         }
@@ -212,6 +247,7 @@ impl ScanPlan {
 pub struct Planner<'a> {
     pub runner: &'a dyn QueryRunner,
     pub tables: &'a Tables,
+    pub copies: &'a Copies,
     pub parameters: &'a BTreeMap<String, String>,
     /// Whether `session_timezone` is set, so that a time without a zone may not be UTC.
     pub has_session_zone: bool,
@@ -219,6 +255,8 @@ pub struct Planner<'a> {
     pub has_nested_settings: bool,
     /// Plans columns only.
     pub all_rows: bool,
+    /// Narrows reads even where that costs more than it saves.
+    pub ignores_costs: bool,
     /// Whether the result tells how many rows there were before a limit or an aggregation.
     pub counts_rows: bool,
     /// The conditions that [`table_filters()`] has found.
@@ -252,12 +290,18 @@ impl Planner<'_> {
             subquery::hide_scalars(self, query, narrows).and_then(|(query, mut scans)| {
                 let plan = self.explain(&query)?;
                 scans.merge(self.scans(&plan, &query, narrows)?);
+                let is_fragile = |plan: &Plan| asof::has_asof_join_of_repeated_rows(plan.root());
+                if scans.plans.iter().any(is_fragile) {
+                    scans.reads.clear();
+                }
+
                 let columns = plan.result_columns();
                 scans.result = columns.map(|(a, b)| (a.into(), b.into())).collect();
                 Some(scans)
             });
         ScanPlan {
             clock: ClockUse::from_query(&text),
+            copies: self.copies.clone(),
             ..planned.unwrap_or_default()
         }
     }
@@ -292,8 +336,11 @@ impl Planner<'_> {
             scope.sets = sets::identify(self, &self.with_filters(query));
             scans = plan.scans(self.tables, &mut scope)?;
         }
+        scans.plans.push(plan.clone());
+        scans.copies.clone_from(self.copies);
         if !narrows {
             scans.joins.fill(None);
+            scans.reads.clear();
         }
         // Table filters would not apply to a partial table, which has another name. Cells assume that a time without
         // a zone is UTC.

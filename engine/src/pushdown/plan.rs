@@ -4,6 +4,8 @@
 //! `Filter` steps alone, since both treat each row by itself. Each of these steps has a program;
 //! running it on [`Value`]s tells which rows can pass.
 
+use std::sync::Arc;
+
 use serde_json::Value as Json;
 use sql_protocol::ColumnType;
 
@@ -12,6 +14,7 @@ use super::asof::equal_tags;
 use super::constant::base_type;
 use super::join_order::{JoinSides, ScannedRows, ignores_order_of_joins, is_join};
 use super::ranking::{Ranking, SortKey, limited_window};
+use super::reads::Read;
 use super::rows::RowSet;
 use super::step::{
     Columns, actions, advance, aggregate_name, column_names, evaluate, is_stream, keeps_rows, kind,
@@ -40,12 +43,23 @@ struct Flow<'a> {
     order: Option<SortKey>,
 }
 
-pub(super) struct Plan(Json);
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Plan(Arc<Json>);
 
 impl Plan {
     pub fn parse(text: &str) -> Option<Self> {
         let mut document: Json = serde_json::from_str(text).ok()?;
-        Some(Self(document.get_mut(0)?.get_mut("Plan")?.take()))
+        Some(Self(document.get_mut(0)?.get_mut("Plan")?.take().into()))
+    }
+
+    /// The last step.
+    pub fn root(&self) -> &Json {
+        &self.0
+    }
+
+    /// Returns true if the plan reads nothing but our tables and constants.
+    pub fn has_plain_sources(&self) -> bool {
+        has_plain_sources(&self.0)
     }
 
     /// Returns `None` if the plan may not show every scan.
@@ -68,7 +82,7 @@ impl Plan {
 
     /// The names and types of the result's columns.
     pub fn result_columns(&self) -> impl Iterator<Item = (&str, &str)> {
-        let mut step = &self.0;
+        let mut step = self.root();
         while list(step, "Header").is_empty()
             && let Some(child) = list(step, "Plans").first()
         {
@@ -101,7 +115,7 @@ impl Plan {
         let only_renames = |step: &Json| {
             (actions(step).iter()).all(|action| matches!(kind(action), "INPUT" | "ALIAS"))
         };
-        let mut step = &self.0;
+        let mut step = self.root();
         while let ("Expression", [child]) = (kind(step), list(step, "Plans"))
             && only_renames(step)
         {
@@ -110,6 +124,19 @@ impl Plan {
         let mut below = std::iter::successors(Some(step), |step| list(step, "Plans").first());
         below.next().is_some_and(|step| kind(step) == "Aggregating")
             && below.all(|step| matches!(kind(step), "Expression" | "Filter") || is_stream(step))
+    }
+}
+
+fn has_plain_sources(step: &Json) -> bool {
+    match (kind(step), list(step, "Plans")) {
+        ("ReadFromStorage", []) => {
+            is_stream(step) || matches!(text(step, "Description"), "Values" | "SystemOne")
+        }
+        (kind, []) => matches!(
+            kind,
+            "ReadFromSystemOne" | "ReadFromCommonBuffer" | "ReadNothing"
+        ),
+        (_, children) => children.iter().all(has_plain_sources),
     }
 }
 
@@ -311,6 +338,11 @@ impl<'p> Walker<'p> {
         } else {
             flow.scan.rankings.push(ranking);
         }
+
+        self.scans.reads.push(Read {
+            table_id: flow.table_id,
+            scan: flow.scan.clone(),
+        });
         self.scans.add(flow.table_id, flow.scan);
     }
 
@@ -359,8 +391,6 @@ fn newest_count(step: &Json, columns: &Columns<'_, Value>) -> Option<u32> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use proptest::prelude::*;
     use proptest::sample::select;
     use serde_json::json;

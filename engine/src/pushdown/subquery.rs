@@ -18,6 +18,7 @@ use super::constant::base_type;
 use super::plan::Plan;
 use super::rows::RowSet;
 use super::{ClockUse, Planner, ScanPlan};
+use crate::schema::FIRST_TEMPORARY_ID;
 use crate::statement::{is_any_keyword, is_name};
 
 const SUBQUERIES_MAX: usize = 32;
@@ -217,7 +218,9 @@ fn repeatable_time(
     // An opaque value in the text stands for an inner subquery, whose real result is not known.
     let is_repeatable = plan.is_repeatable()
         && !ClockUse::from_query(&planner.with_filters(query)).is_read
-        && !query.contains(OPAQUE_INDEX);
+        && !query.contains(OPAQUE_INDEX)
+        // The node can serve a partial table only once the whole statement has been planned.
+        && scans.tables.keys().all(|id| scans.source_id(*id) < FIRST_TEMPORARY_ID);
     if !is_repeatable || !base_type(data_type).starts_with("DateTime") {
         return None;
     }

@@ -7,6 +7,7 @@ mod asof_keys;
 mod buckets;
 mod casts;
 mod comparisons;
+mod copies;
 mod corrections;
 mod correlated;
 mod decimals;
@@ -46,6 +47,7 @@ use sql_protocol::EngineError;
 use sql_syntax::TokenKind;
 
 pub use self::asof_keys::{AsofRemedy, asof_remedies};
+pub use self::copies::{TableCopy, name_copies};
 use self::corrections::{Correction, Rule};
 pub use self::corrections::{Corrections, faulty_corrections};
 pub use self::defaults::implied_settings;

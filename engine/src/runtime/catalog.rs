@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use hyperbytedb_engine::addresses::TABLES_WITH_TRACES;
 use hyperbytedb_engine::error::{code, engine_error};
-use hyperbytedb_engine::pushdown::Tables;
-use hyperbytedb_engine::schema::{create_view, view_name};
+use hyperbytedb_engine::pushdown::{Copies, Tables};
+use hyperbytedb_engine::rewrite::TableCopy;
+use hyperbytedb_engine::schema::{FIRST_TEMPORARY_ID, INTERNAL_DATABASE, create_view, view_name};
 use sql_protocol::{CatalogChanges, EngineError, Table};
 use sql_syntax::quote_identifier;
 
@@ -17,16 +18,18 @@ use super::stream::Stream;
 
 /// chDB opens every connection in this database, so it must exist at that moment even if the user has none of that name.
 const INITIAL_DATABASE: &str = "default";
-/// The current database of a statement that has none. It is always empty.
-pub const FALLBACK_DATABASE: &str = "_hyperbytedb";
+/// The current database of a statement that has none. It is empty when the statement begins.
+pub const FALLBACK_DATABASE: &str = INTERNAL_DATABASE;
 
 pub struct Catalog {
     admin: Connection,
     scans: Arc<Scans>,
     tables: Tables,
     streams: BTreeMap<u32, Stream>,
-    /// The ids of the tables that exist only for the running statement, and have no view.
+    /// The ids of the tables that exist only for the running statement.
     temporary: Vec<u32>,
+    /// Those of them that have a view.
+    copies: Copies,
     /// Their ids count down from here, and the node's count up.
     next_temporary_id: u32,
     /// The databases that the node has defined.
@@ -51,6 +54,7 @@ impl Catalog {
             tables: Tables::new(),
             streams: BTreeMap::new(),
             temporary: Vec::new(),
+            copies: Copies::new(),
             next_temporary_id: u32::MAX,
             defined: BTreeSet::new(),
             created: BTreeSet::new(),
@@ -60,6 +64,10 @@ impl Catalog {
 
     pub fn tables(&self) -> &Tables {
         &self.tables
+    }
+
+    pub fn copies(&self) -> &Copies {
+        &self.copies
     }
 
     /// The names in lower case. Listing them takes longer than most statements, so it is done once, when needed.
@@ -103,9 +111,9 @@ impl Catalog {
         Ok(())
     }
 
-    /// Unused ids for [`Self::add_temporary`].
+    /// Unused ids for [`Self::add_temporary`] and [`Self::add_copy`].
     pub fn temporary_ids(&self) -> impl Iterator<Item = u32> + use<> {
-        (u32::MAX / 2..=self.next_temporary_id).rev()
+        (FIRST_TEMPORARY_ID..=self.next_temporary_id).rev()
     }
 
     /// Offers the stream of a table until [`Self::drop_temporary`].
@@ -120,10 +128,24 @@ impl Catalog {
         Ok(())
     }
 
+    /// Offers a copy and its view until [`Self::drop_temporary`].
+    pub fn add_copy(&mut self, copy: TableCopy) -> Result<(), EngineError> {
+        let id = copy.table.id;
+        let view = create_view(&copy.table);
+        self.create_database(INTERNAL_DATABASE)?;
+        self.add_temporary(copy.table)?;
+
+        self.admin.query(&view)?;
+        self.copies.insert(id, copy.source_id);
+        Ok(())
+    }
+
     /// No statement may be running.
     pub fn drop_temporary(&mut self) -> Result<(), EngineError> {
         while let Some(id) = self.temporary.pop() {
-            self.tables.remove(&id);
+            if self.copies.remove(&id).is_none() {
+                self.tables.remove(&id);
+            }
             self.drop_table(id)?;
         }
         Ok(())

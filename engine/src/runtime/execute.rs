@@ -11,13 +11,11 @@ use hyperbytedb_engine::addresses;
 use hyperbytedb_engine::equivalents::name_equivalents;
 use hyperbytedb_engine::error::{self, code, engine_error, read_only};
 use hyperbytedb_engine::parameters;
-use hyperbytedb_engine::pushdown::{Planner, ScanPlan, table_filters};
+use hyperbytedb_engine::pushdown::ScanPlan;
 use hyperbytedb_engine::rewrite::{
     self, Analyzer, AsofRemedy, Circumstances, Corrections, Rewritten,
 };
-use hyperbytedb_engine::settings::{
-    JOIN_ALGORITHM, counts_rows, fixes_join_order, limits_result, prevents_planning,
-};
+use hyperbytedb_engine::settings::{JOIN_ALGORITHM, fixes_join_order, limits_result};
 use hyperbytedb_engine::statement::{Statement, lists_databases};
 use sql_protocol::{Done, EngineError, Run, Start};
 use sql_syntax::tokenize;
@@ -26,6 +24,7 @@ use sql_syntax::{StatementParts, quote_string};
 use super::catalog::{Catalog, FALLBACK_DATABASE};
 use super::connection::Connection;
 use super::control::Control;
+use super::planning::StatementPlanner;
 use super::runner::{PlanningRunner, scan_error};
 use super::scans::{Scans, current_second};
 use super::{output, spill, system_error};
@@ -35,7 +34,7 @@ pub struct Executor {
     control: Arc<Control>,
     catalog: Catalog,
     scans: Arc<Scans>,
-    /// See [`Planner::hourly_zones`].
+    /// See [`StatementPlanner::hourly_zones`].
     hourly_zones: RefCell<BTreeSet<String>>,
 }
 
@@ -253,12 +252,12 @@ impl Executor {
         };
 
         let planned_at = current_second();
-        let (plan, merging) = (planning != Planning::Off)
-            .then(|| self.plan(&connection, &statement, run))
+        let (plan, planned_body) = (planning != Planning::Off)
+            .then(|| self.planner(&connection, &statement, run).plan())
             .flatten()
             .unwrap_or_default();
         let statement = Statement {
-            body: merging.as_deref().unwrap_or(statement.body),
+            body: planned_body.as_deref().unwrap_or(statement.body),
             ..statement
         };
         let widened = self.widen_means(&connection, &statement, &plan)?;
@@ -437,57 +436,22 @@ impl Executor {
         Ok(())
     }
 
-    /// Returns the plan, and the text to run if that merges partial aggregates.
-    fn plan(
-        &mut self,
-        connection: &Connection,
-        statement: &Statement<'_>,
-        run: &Run,
-    ) -> Option<(ScanPlan, Option<String>)> {
-        if statement.setting_names().any(prevents_planning) {
-            return None;
+    fn planner<'a>(
+        &'a mut self,
+        connection: &'a Connection,
+        statement: &'a Statement<'a>,
+        run: &'a Run,
+    ) -> StatementPlanner<'a> {
+        StatementPlanner {
+            connection,
+            statement,
+            run,
+            catalog: &mut self.catalog,
+            scans: &self.scans,
+            control: &self.control,
+            hourly_zones: &self.hourly_zones,
+            ignores_costs: self.start.ignore_costs,
         }
-        let query = statement.query()?;
-        let filters = table_filters(statement)?;
-        let plan_with = |executor: &Self, action: &dyn Fn(&Planner<'_>) -> ScanPlan| {
-            action(&Planner {
-                runner: &executor.runner(connection),
-                tables: executor.catalog.tables(),
-                parameters: &run.parameters,
-                has_session_zone: statement
-                    .setting_names()
-                    .any(|name| name == "session_timezone"),
-                has_nested_settings: !statement.nested_settings.is_empty(),
-                all_rows: run.skip_pushdown,
-                counts_rows: statement.setting_names().any(counts_rows),
-                table_filters: &filters,
-                hourly_zones: &executor.hourly_zones,
-                estimate: &|request| executor.control.estimate_rows(request).ok(),
-            })
-        };
-        let plan = plan_with(self, &|planner| planner.plan(query));
-
-        let tables = self.catalog.tables();
-        let ids = self.catalog.temporary_ids();
-        let proposal = rewrite::merge_partials(
-            query,
-            &run.database,
-            tables,
-            &plan,
-            statement.is_standard,
-            ids,
-        );
-        let merging = proposal.and_then(|(merging, partials)| {
-            let body = format!("{}{merging}", statement.body.strip_suffix(query)?);
-            // The text that runs must be a text that was checked.
-            check_read_only(connection, &body).ok()?;
-            for partial in &partials {
-                self.catalog.add_temporary(partial.table.clone()).ok()?;
-            }
-            let merging_plan = plan_with(self, &|planner| planner.plan_scans(&merging));
-            Some((merging_plan.with_partials(&plan, &partials)?, Some(body)))
-        });
-        Some(merging.unwrap_or((plan, None)))
     }
 
     /// Removes what the user did not write, and adds the next step.
@@ -564,7 +528,7 @@ fn configure(
 }
 
 /// Accepts one statement that only reads. This runs none of the text.
-fn check_read_only(connection: &Connection, text: &str) -> Result<(), EngineError> {
+pub fn check_read_only(connection: &Connection, text: &str) -> Result<(), EngineError> {
     let analysis = connection.classify(text)?;
     match analysis.class {
         QueryClass::ReadOnly if analysis.statement_count == 1 => Ok(()),

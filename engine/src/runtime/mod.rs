@@ -5,6 +5,7 @@ mod connection;
 mod control;
 mod execute;
 mod output;
+mod planning;
 pub mod process;
 mod runner;
 mod sandbox;

@@ -27,6 +27,7 @@ pub fn start_message() -> Start {
         spill_bytes_max: 1 << 30,
         threads: 2,
         skip_statement_checks: false,
+        ignore_costs: true,
     }
 }
 

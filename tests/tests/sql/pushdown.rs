@@ -6,7 +6,9 @@ mod conditions;
 mod fields;
 mod joins;
 mod local_days;
+mod parts;
 mod rankings;
+mod reads;
 mod shortcuts;
 mod statements;
 

@@ -3,7 +3,7 @@
 //! The cases of a file share one test, because starting the two databases would otherwise take most of the time.
 
 mod dropped;
-mod duckdb;
+pub mod duckdb;
 mod expressions;
 mod fill;
 mod numbers;

@@ -361,6 +361,7 @@ impl<'a> Generator<'a> {
                 .or_else(|| super::rankings::templates(kind))
                 .or_else(|| super::joins::templates(kind))
                 .or_else(|| super::fields::templates(kind))
+                .or_else(|| super::parts::templates(kind))
             {
                 Some(templates) => templates,
                 None => return self.token(kind),

@@ -26,6 +26,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The log ends when the engine exits, unless the program is a wrapper whose child keeps the pipe open.
 const LOG_END_TIMEOUT: Duration = Duration::from_secs(5);
 const LOG_LINE_BYTES_MAX: u64 = 4096;
+/// Only tests set this; see [`Start::ignore_costs`].
+const IGNORE_COSTS_VARIABLE: &str = "HYPERBYTEDB_TEST_SQL_IGNORES_COSTS";
 
 /// The limits of each engine process.
 #[derive(Debug, Clone, Copy)]
@@ -132,6 +134,7 @@ impl EngineProcess {
             spill_bytes_max: limits.spill_bytes_max,
             threads: limits.threads,
             skip_statement_checks: false,
+            ignore_costs: std::env::var_os(IGNORE_COSTS_VARIABLE).is_some(),
         };
         self.send(Request::Start(start), None)?;
         self.socket.set_read_timeout(Some(START_TIMEOUT))?;
