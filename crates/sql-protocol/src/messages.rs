@@ -211,7 +211,14 @@ pub struct OpenScan {
     /// Of the rows in `ranges`, only those that meet all these conditions are needed. They do not go with `newest`,
     /// `partials` or `top`.
     #[prost(message, repeated, tag = "8")]
-    pub fields: Vec<FieldCondition>,
+    pub fields: Vec<FieldAlternatives>,
+}
+
+/// Holds for a row that meets at least one of the conditions.
+#[derive(Clone, PartialEq, Message)]
+pub struct FieldAlternatives {
+    #[prost(message, repeated, tag = "1")]
+    pub conditions: Vec<FieldCondition>,
 }
 
 /// Compares a requested field with a number, without rounding either. It is false for a row that lacks the field.

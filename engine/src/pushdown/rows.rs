@@ -1,18 +1,18 @@
 //! Sets of rows, as unions of time ranges with conditions on tags. Every operation may widen its result, and then
 //! says so.
 //!
-//! A set also notes the comparisons of fields that all its rows must pass. A field can be null, and the node may ignore
+//! A set also notes the comparisons of fields that its rows must pass. A field can be null, and the node may ignore
 //! such a comparison, so a set that has one always counts as widened.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sql_protocol::{FieldCondition, ScanRange, TagCondition};
+use sql_protocol::{FieldAlternatives, ScanRange, TagCondition};
 
-use super::fields::FieldTest;
+use super::fields::{FieldFilter, FieldTest};
 
 /// A set with more ranges than this becomes one range that covers them all.
 const RANGES_MAX: usize = 64;
-/// A range forgets its further tests of tags, and a set those of fields.
+/// A range forgets its further tests of tags.
 const TESTS_MAX: usize = 16;
 /// The complement of a set can have exponentially more ranges.
 const NEGATED_RANGES_MAX: usize = 8;
@@ -128,8 +128,8 @@ pub(super) struct RowSet {
     pub is_widened: bool,
     /// If not empty, the only rows too many are those in which one of these fields is null.
     required_fields: BTreeSet<u32>,
-    /// The condition is true for no row that fails one of these.
-    field_tests: BTreeSet<FieldTest>,
+    /// The condition is true for no row that fails this.
+    field_filter: FieldFilter,
 }
 
 impl RowSet {
@@ -160,16 +160,13 @@ impl RowSet {
 
     pub fn with_field_test(test: FieldTest) -> Self {
         Self {
-            field_tests: BTreeSet::from([test]),
+            field_filter: FieldFilter::any_of(BTreeSet::from([test])),
             ..Self::unknown()
         }
     }
 
-    pub fn field_conditions(&self) -> Vec<FieldCondition> {
-        self.field_tests
-            .iter()
-            .map(|test| test.to_condition())
-            .collect()
+    pub fn field_conditions(&self) -> Vec<FieldAlternatives> {
+        self.field_filter.to_conditions()
     }
 
     /// The fields such that exactly the rows of the set that have them all satisfy the condition; `None` if the set is
@@ -204,13 +201,13 @@ impl RowSet {
     }
 
     pub fn union(&self, other: &Self) -> Self {
-        let field_tests = match (self.ranges.is_empty(), other.ranges.is_empty()) {
-            (true, _) => other.field_tests.clone(),
-            (_, true) => self.field_tests.clone(),
-            _ => &self.field_tests & &other.field_tests,
+        let field_filter = match (self.ranges.is_empty(), other.ranges.is_empty()) {
+            (true, _) => other.field_filter.clone(),
+            (_, true) => self.field_filter.clone(),
+            _ => self.field_filter.or(&other.field_filter),
         };
         let either = Self {
-            field_tests,
+            field_filter,
             ..Self::from_ranges(self.ranges.iter().chain(&other.ranges).cloned())
         };
         either.widened_if(self.is_widened || other.is_widened)
@@ -220,12 +217,7 @@ impl RowSet {
         let pairs = (self.ranges.iter())
             .flat_map(|a| other.ranges.iter().filter_map(|b| a.intersection(b)));
         let both = Self {
-            field_tests: self
-                .field_tests
-                .union(&other.field_tests)
-                .take(TESTS_MAX)
-                .copied()
-                .collect(),
+            field_filter: self.field_filter.and(&other.field_filter),
             ..Self::from_ranges(pairs)
         };
 

@@ -19,6 +19,9 @@ const FILTERS: &[&str] = &[
     "SELECT $S FROM cpu WHERE <test>",
     "SELECT $S FROM cpu WHERE <test> AND <test>",
     "SELECT $S FROM cpu WHERE <test> AND <scope>",
+    "SELECT $S FROM cpu WHERE <spike> OR <test>",
+    "SELECT $S FROM cpu WHERE <spike> OR (<test> AND <test>) OR <spike>",
+    "SELECT $S FROM cpu WHERE (<spike> OR <test>) AND (<test> OR <scope>)",
     "SELECT $S FROM cpu WHERE (<test> AND <scope>) OR (<test> AND <scope>)",
     "SELECT $S FROM cpu WHERE (<spike> AND host = 'a') OR ('2021-03-28' > time AND time > '2021-03-29')",
     "SELECT $S FROM cpu WHERE NOT (<test> AND <scope>)",
@@ -293,6 +296,7 @@ fn comparison_of_an_integer_with_a_float_is_exact_around_2_to_the_53rd() {
         ("f < 9007199254740993", 3),
         ("u > -1", 4),
         ("u > -0.5", 4),
+        ("i < 0 OR i > 9007199254740992.0", 2),
     ] {
         let statement = format!("SELECT count() FROM m WHERE {condition}");
         assert_eq!(sql.value(&statement), json!(expected), "{statement}");
@@ -328,6 +332,10 @@ fn search_for_spikes_skips_most_pages_and_sees_the_values_that_overwrite_them() 
         (
             "SELECT rising FROM cpu WHERE v BETWEEN 96 AND 99.5",
             json!([[90_000]]),
+        ),
+        (
+            "SELECT rising FROM cpu WHERE v NOT BETWEEN 0 AND 96 OR rising < 1 ORDER BY time",
+            json!([[0], [90_000]]),
         ),
         (highest, json!([[90_000]])),
         (

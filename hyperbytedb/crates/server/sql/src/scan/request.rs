@@ -14,7 +14,9 @@ use query::read::{
 };
 use query::scan::{AggregateCall, AggregateFunction, BucketInterval, FieldComparison};
 use query::scan_stats::Pushdown;
-use sql_protocol::{OpenScan, PartialCall, PartialFunction, Period, ScanRange, TopRows};
+use sql_protocol::{
+    FieldCondition, OpenScan, PartialCall, PartialFunction, Period, ScanRange, TopRows,
+};
 use storage::{SeriesFilter, TimeSpan, arrow_type};
 
 use super::fields::exact_comparison;
@@ -28,7 +30,7 @@ const PERIODS_MAX: usize = 1024;
 const TOP_ROWS_MAX: usize = 2;
 /// A scan compiles only so many patterns, and ignores the others.
 const PATTERNS_MAX: usize = 128;
-/// The same for conditions on fields.
+/// The same for conditions on fields, and for the alternatives in each.
 const COMPARISONS_MAX: usize = 64;
 
 pub(super) struct ScanRequest {
@@ -39,7 +41,7 @@ pub(super) struct ScanRequest {
     /// The position of each sum as a float in the stream, with that of its count.
     float_sums: Vec<(usize, usize)>,
     pub top: Vec<TopPoints>,
-    pub comparisons: Vec<FieldComparison>,
+    pub comparisons: Vec<Vec<FieldComparison>>,
 }
 
 impl ScanRequest {
@@ -239,26 +241,31 @@ fn top_points(
     })
 }
 
+/// Leaves out a whole list of alternatives unless the reader can test each of them.
 fn field_comparisons(
     request: &OpenScan,
     table: &[SqlColumn],
-) -> Result<Vec<FieldComparison>, SqlError> {
+) -> Result<Vec<Vec<FieldComparison>>, SqlError> {
     let are_allowed =
         request.newest.is_empty() && request.partials.is_none() && request.top.is_empty();
+    let translate = |condition: &FieldCondition| match find_column(table, condition.column)? {
+        TableColumn::Field(field) if are_allowed && request.columns.contains(&condition.column) => {
+            Ok(exact_comparison(field, condition))
+        }
+        _ => Err(SqlError::protocol(
+            "the scan cannot have these conditions on fields",
+        )),
+    };
 
     let mut comparisons = Vec::new();
-    for condition in request.fields.iter().take(COMPARISONS_MAX) {
-        match find_column(table, condition.column)? {
-            TableColumn::Field(field)
-                if are_allowed && request.columns.contains(&condition.column) =>
-            {
-                comparisons.extend(exact_comparison(field, condition));
-            }
-            _ => {
-                return Err(SqlError::protocol(
-                    "the scan cannot have these conditions on fields",
-                ));
-            }
+    for alternatives in request.fields.iter().take(COMPARISONS_MAX) {
+        if (1..=COMPARISONS_MAX).contains(&alternatives.conditions.len()) {
+            let translated: Option<Vec<_>> = alternatives
+                .conditions
+                .iter()
+                .map(translate)
+                .collect::<Result<_, _>>()?;
+            comparisons.extend(translated);
         }
     }
     Ok(comparisons)

@@ -49,8 +49,8 @@ pub struct TableRange {
 /// Which of the points in its ranges a scan needs. It may return others too.
 #[derive(Debug, Clone, Copy)]
 pub enum PointSelection<'a> {
-    /// The points that meet all these comparisons.
-    Matching(&'a [FieldComparison]),
+    /// The points that meet at least one comparison in each of these lists.
+    Matching(&'a [Vec<FieldComparison>]),
     Top(&'a TopPoints),
 }
 
@@ -132,10 +132,14 @@ impl<'a> PointReader<'a> {
         }
     }
 
-    /// Makes the reader leave out the points that fail a comparison, unless they are few.
-    fn prefer_matches(&mut self, comparisons: &[FieldComparison]) {
+    /// Makes the reader leave out the points that fail all comparisons of a list, unless they are few.
+    fn prefer_matches(&mut self, comparisons: &[Vec<FieldComparison>]) {
+        let any_of = |alternatives: &Vec<FieldComparison>| {
+            Condition::any(alternatives.iter().cloned().map(Condition::Field).collect())
+        };
+
         if !comparisons.is_empty() {
-            let terms = comparisons.iter().cloned().map(Condition::Field).collect();
+            let terms = comparisons.iter().map(any_of).collect();
             self.scan.filter = Some(Condition::all(terms).into());
         }
     }
