@@ -10,6 +10,8 @@ use sql_syntax::quote_identifier;
 pub const INTERNAL_DATABASE: &str = "_hyperbytedb";
 /// The node's tables have lower ids than those that exist only for one statement.
 pub const FIRST_TEMPORARY_ID: u32 = u32::MAX / 2;
+/// The index of the time among a table's columns.
+pub(crate) const TIME_COLUMN: u32 = 0;
 
 #[must_use]
 pub fn stream_name(table_id: u32) -> String {

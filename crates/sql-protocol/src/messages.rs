@@ -300,13 +300,13 @@ pub struct Partials {
 pub struct PartialCall {
     #[prost(enumeration = "PartialFunction", tag = "1")]
     pub function: i32,
-    /// The index of a field. [`PartialFunction::Points`] ignores it.
+    /// The index of a field. The functions of whole points ignore it.
     #[prost(uint32, tag = "2")]
     pub column: u32,
 }
 
-/// Counts are integers. Except for `FloatSum`, the others have the type of their field, which must be a number. All are
-/// null if no point has the field.
+/// Counts are integers. Except for `FloatSum`, the other functions of a field have its type, which must be a number. They
+/// are null if no point has the field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Enumeration)]
 pub enum PartialFunction {
     /// The number of points, whichever fields they have.
@@ -318,6 +318,10 @@ pub enum PartialFunction {
     Max = 4,
     /// The sum as a float, which does not wrap around. The same scan must ask for the field's `Count`.
     FloatSum = 5,
+    /// The time of the earliest point, whichever fields it has.
+    FirstTime = 6,
+    /// The same for the latest point.
+    LastTime = 7,
 }
 
 /// A time range, in nanoseconds with both ends included.

@@ -1,7 +1,8 @@
 //! Recognizes the aggregations in a plan that partial aggregates can serve.
 //!
 //! The scan must reach the aggregation through `Expression` and `Filter` steps alone. Every condition and key must have
-//! one value in each [cell](super::cells), and every aggregate must be a simple function of a field.
+//! one value in each [cell](super::cells), and every aggregate must be a simple function of a field. Beside those,
+//! `min(time)` and `max(time)` are allowed. Alone, they need only the [ends of the series](super::ranking).
 //!
 //! `field IS NOT NULL` is allowed too, if all aggregates are of that field. They skip the rows without it anyway, so the
 //! condition only removes the groups that have no value. It does the same to the partial aggregates, in which the node
@@ -17,7 +18,7 @@ use super::rows::RowSet;
 use super::step::{
     Columns, advance, aggregate_name, column_names, is_stream, keeps_rows, kind, list,
 };
-use crate::schema::parse_stream_column_name;
+use crate::schema::{TIME_COLUMN, parse_stream_column_name};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Function {
@@ -34,7 +35,7 @@ pub(crate) enum Function {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Call {
     function: Function,
-    /// The index of a field; `None` in `count()`.
+    /// The index of a field or the time; `None` in `count()`.
     column: Option<u32>,
 }
 
@@ -55,7 +56,8 @@ impl Call {
             _ => return None,
         };
         let is_simple = match column_type {
-            Some(ColumnType::Time | ColumnType::Tag) => false,
+            Some(ColumnType::Time) => matches!(function, Function::Min | Function::Max),
+            Some(ColumnType::Tag) => false,
             Some(ColumnType::Float | ColumnType::Integer | ColumnType::Unsigned) => true,
             Some(ColumnType::Boolean | ColumnType::String) | None => function == Function::Count,
         };
@@ -76,6 +78,8 @@ impl Call {
             (Function::Avg | Function::IntegerAvg, _) => {
                 &[PartialFunction::Sum, PartialFunction::Count]
             }
+            (Function::Min, Some(TIME_COLUMN)) => &[PartialFunction::FirstTime],
+            (Function::Max, Some(TIME_COLUMN)) => &[PartialFunction::LastTime],
             (Function::Min, _) => &[PartialFunction::Min],
             (Function::Max, _) => &[PartialFunction::Max],
         };
@@ -92,8 +96,8 @@ impl Call {
             | PartialFunction::Count
             | PartialFunction::Sum
             | PartialFunction::FloatSum => Function::Sum,
-            PartialFunction::Min => Function::Min,
-            PartialFunction::Max => Function::Max,
+            PartialFunction::Min | PartialFunction::FirstTime => Function::Min,
+            PartialFunction::Max | PartialFunction::LastTime => Function::Max,
         };
         Self {
             function,
@@ -141,6 +145,13 @@ impl Aggregation {
         self.cells.required_fields.iter().all(is_skipped)
     }
 
+    /// Returns true if it has `min(time)` or `max(time)`.
+    pub fn has_call_of_time(&self) -> bool {
+        self.calls
+            .iter()
+            .any(|call| call.column == Some(TIME_COLUMN))
+    }
+
     /// Describes a step that consumes `rows` of a table, if it is such an aggregation.
     pub fn from_step(step: &Json, table: &Table, rows: &RowSet) -> Option<Self> {
         if kind(step) != "Aggregating" {
@@ -173,6 +184,7 @@ impl Aggregation {
             match (aggregate_name(aggregate), argument) {
                 (name, None) => Call::new(name, None, table),
                 (name, Some(Variation::Field(column))) => Call::new(name, Some(*column), table),
+                (name, Some(Variation::Time(1))) => Call::new(name, Some(TIME_COLUMN), table),
                 // ClickHouse turns `count` into this if nothing else uses the field.
                 ("sum", Some(Variation::HasValue(column))) => {
                     Call::new("count", Some(*column), table)
@@ -182,7 +194,8 @@ impl Aggregation {
         };
         let calls = list(step, "Aggregates").iter().map(call);
         let calls = calls.collect::<Option<BTreeSet<_>>>()?;
-        (!calls.is_empty() && cells.are_worthwhile()).then(|| Self {
+        let needs_all_points = calls.iter().any(|call| call.column != Some(TIME_COLUMN));
+        (needs_all_points && cells.are_worthwhile()).then(|| Self {
             calls,
             cells,
             rows: rows.clone(),
@@ -196,7 +209,7 @@ fn trace<'p>(step: &'p Json, table: &Table, cells: &mut Cells) -> Option<Columns
         let column = |name: &'p str| {
             let (_, index) = parse_stream_column_name(name)?;
             let variation = match table.columns.get(index as usize)?.column_type() {
-                ColumnType::Time => Variation::Time(1),
+                ColumnType::Time if index == TIME_COLUMN => Variation::Time(1),
                 ColumnType::Tag => Variation::Uniform,
                 _ => Variation::Field(index),
             };

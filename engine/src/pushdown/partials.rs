@@ -140,13 +140,21 @@ impl ScanPlan {
         }
         // The node knows no partial table, and so could not estimate its rows.
         self.joins.clone_from(&original.joins);
+        // Each serves once, or a query that only looks like a qualifying one could pass for it.
+        let mut unmatched: Vec<(u32, &Aggregation)> = original
+            .tables
+            .keys()
+            .flat_map(|&id| original.aggregations(id).map(move |found| (id, found)))
+            .collect();
         for partial in partials {
             let scan = self.tables.get(&partial.table.id)?;
             let mut cells = Cells::default();
             for merged in &scan.aggregations {
                 let merged = merged.as_ref()?;
-                let mut originals = original.aggregations(partial.source_id);
-                originals.find(|original| partial.is_equivalent(merged, original))?;
+                let position = unmatched.iter().position(|(id, original)| {
+                    *id == partial.source_id && partial.is_equivalent(merged, original)
+                })?;
+                unmatched.swap_remove(position);
                 cells.refine(&merged.cells);
             }
             let part_columns: Vec<_> = partial.part_columns().collect();

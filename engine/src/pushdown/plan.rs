@@ -23,7 +23,7 @@ use super::step::{
 use super::time::TimeExpression;
 use super::value::{Scope, Value};
 use super::{Newest, ScanPlan, TableScan, Tables};
-use crate::schema::parse_stream_column_name;
+use crate::schema::{TIME_COLUMN, parse_stream_column_name};
 
 /// Sources that read no table behind the plan's back, as a recursive CTE and `loop` do.
 const PLAIN_SOURCES: [&str; 5] = [
@@ -283,7 +283,7 @@ impl<'p> Walker<'p> {
         for name in column_names(step) {
             let (_, index) = parse_stream_column_name(name)?;
             let value = match table.columns.get(index as usize)?.column_type() {
-                ColumnType::Time => {
+                ColumnType::Time if index == TIME_COLUMN => {
                     Value::Time(TimeExpression::column(self.scope.has_session_zone))
                 }
                 ColumnType::Tag => Value::Tag(index),

@@ -26,9 +26,7 @@ use super::rows::RowSet;
 use super::step::{Columns, advance, aggregate_name, column_names, kind, list, text};
 use super::time::Comparison;
 use super::value::Value;
-
-/// The index of the time among a table's columns.
-const TIME_COLUMN: u32 = 0;
+use crate::schema::TIME_COLUMN;
 
 /// The aggregates that depend only on which values there are, and not on how often or in which order they come.
 const SET_AGGREGATES: [&str; 4] = ["min", "max", "uniq", "uniqExact"];

@@ -4,7 +4,7 @@
 //! another copy of the zone's rules could differ from its own.
 //!
 //! A cell costs far more than a row, and a day has 24 of them. They are therefore used only if the node estimates that
-//! each has several points.
+//! each has several points. The same goes for cells with their first or last time, which cost more than other cells.
 
 use std::collections::BTreeSet;
 
@@ -23,30 +23,38 @@ const FEW_CELLS: u64 = 2000;
 const POINTS_PER_CELL_MIN: u64 = 5;
 /// Rows without tags are so cheap that finding the cell of each point costs more than sending the point.
 const UNTAGGED_POINTS_PER_SERIES_BUCKET_MIN: u64 = 2;
+/// Sending fewer rows takes less time than planning for the first and last times of their cells.
+const ROWS_FOR_TIMES_MIN: u64 = 100_000;
 
-/// Gives up the aggregations whose cells rely on a time zone, if the cells would have few points, or if a day of that
-/// zone begins within an hour.
+/// Gives up the aggregations whose cells rely on a time zone or need their times, if the cells would have few points. It
+/// also gives up those in whose zone a day begins within an hour.
 pub(super) fn check_zones(plan: &mut ScanPlan, planner: &Planner<'_>) {
     for (&table_id, scan) in &mut plan.tables {
         let is_tag = |column: &u32| {
             planner.tables[&table_id].columns[*column as usize].column_type() == ColumnType::Tag
         };
         let tags: Vec<u32> = scan.columns.iter().copied().filter(is_tag).collect();
-        let is_too_sparse = |aggregation: &Aggregation| {
-            let request = EstimateRows {
+        let estimate = |aggregation: &Aggregation| {
+            (planner.estimate)(EstimateRows {
                 table_id,
                 ranges: aggregation.rows.clone().into_ranges(),
                 columns: tags.clone(),
                 bucket_ns: aggregation.cells.bucket_ns,
-            };
-            (planner.estimate)(request)
-                .is_none_or(|estimate| !are_cells_cheaper(estimate, !tags.is_empty()))
+            })
+        };
+        let is_dense = |estimate: RowEstimate| are_cells_cheaper(estimate, !tags.is_empty());
+        let are_rows_cheaper = |aggregation: &Aggregation| {
+            if aggregation.has_call_of_time() && !planner.ignores_costs {
+                !estimate(aggregation).is_some_and(|estimate| {
+                    estimate.rows >= ROWS_FOR_TIMES_MIN && is_dense(estimate)
+                })
+            } else {
+                !aggregation.cells.zones.is_empty() && !estimate(aggregation).is_some_and(is_dense)
+            }
         };
 
         for aggregation in &mut scan.aggregations {
-            aggregation.take_if(|aggregation| {
-                !aggregation.cells.zones.is_empty() && is_too_sparse(aggregation)
-            });
+            aggregation.take_if(|aggregation| are_rows_cheaper(aggregation));
         }
     }
 

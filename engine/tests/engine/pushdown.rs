@@ -250,7 +250,24 @@ const AGGREGATES: &[(&str, bool)] = &[
     ),
     ("SELECT count() FROM cpu WHERE v > 5", false),
     ("SELECT count(), uniqExact(host) FROM cpu", false),
-    ("SELECT count(), min(time) FROM cpu", false),
+    ("SELECT count(), min(time) FROM cpu", true),
+    (
+        "SELECT count(), max(time) FROM cpu WHERE host = 'nope'",
+        true,
+    ),
+    (
+        "SELECT toStartOfDay(time) AS day, min(time), max(time) - min(time), sum(n) FROM cpu GROUP BY day",
+        true,
+    ),
+    (
+        "SELECT host, min(time), max(time) FROM cpu GROUP BY host",
+        false,
+    ),
+    (
+        "SELECT count(v), max(time) FROM cpu WHERE v IS NOT NULL",
+        false,
+    ),
+    ("SELECT count(), max(toStartOfHour(time)) FROM cpu", false),
     ("SELECT sum(v + 1) FROM cpu", false),
     ("SELECT n % 2 AS odd, sum(n) FROM cpu GROUP BY odd", false),
     (

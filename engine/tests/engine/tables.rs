@@ -166,7 +166,11 @@ fn partial_array(rows: &[Row], call: PartialCall) -> ArrayRef {
             let counts = (0..rows.len()).map(|row| values.is_valid(row).then_some(1));
             Arc::new(counts.collect::<Int64Array>())
         }
-        PartialFunction::Sum | PartialFunction::Min | PartialFunction::Max => values,
+        PartialFunction::Sum
+        | PartialFunction::Min
+        | PartialFunction::Max
+        | PartialFunction::FirstTime
+        | PartialFunction::LastTime => values,
         PartialFunction::FloatSum => match values.as_primitive_opt::<Int64Type>() {
             Some(values) => Arc::new(values.unary::<_, Float64Type>(|value| value as f64)),
             None => Arc::new(
@@ -184,20 +188,20 @@ pub fn write_scan(
     finish: bool,
 ) -> Result<(), ArrowError> {
     let batch = |rows: &[Row]| {
+        let in_cell = |row: &Row| match &scan.partials {
+            Some(partials) => row.at_start_of_cell(&partials.periods),
+            None => *row,
+        };
+        let keys: Vec<Row> = rows.iter().map(in_cell).collect();
         let columns = scan
             .columns
             .iter()
-            .map(|&column| (format!("c{column}"), array(rows, column), true));
+            .map(|&column| (format!("c{column}"), array(&keys, column), true));
         let calls = scan.partials.iter().flat_map(|partials| &partials.calls);
         let calls = calls.map(|call| (format!("{call:?}"), partial_array(rows, *call), true));
         RecordBatch::try_from_iter_with_nullable(columns.chain(calls))
     };
-    let mut selected = requested_rows(rows, scan);
-    if let Some(partials) = &scan.partials {
-        for row in &mut selected {
-            *row = row.at_start_of_cell(&partials.periods);
-        }
-    }
+    let selected = requested_rows(rows, scan);
     let mut writer = StreamWriter::try_new_buffered(socket, &batch(&[])?.schema())?;
     for rows in selected.chunks((selected.len() / 7).clamp(1, 8191)) {
         writer.write(&batch(rows)?)?;

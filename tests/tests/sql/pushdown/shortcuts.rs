@@ -32,6 +32,7 @@ const STATEMENTS: &[&str] = &[
     "SELECT <bucket> AS t, host, <aggregate of v>, <aggregate of v> AS second FROM cpu WHERE <present> GROUP BY t, host",
     "SELECT toStartOfMinute(time) AS t, host, <aggregate of v> FROM cpu WHERE v IS NOT NULL AND <simple> GROUP BY ROLLUP(t, host)",
     "SELECT <aggregate of v>, <aggregate> AS second FROM cpu WHERE <simple> AND <present>",
+    "SELECT <bucket> AS t, region, min(time), <aggregate> AS second, max(time) FROM cpu WHERE <simple> GROUP BY t, region",
     "SELECT max(time) FROM cpu WHERE <simple>",
     "SELECT * FROM cpu WHERE <simple> ORDER BY time DESC, host, region LIMIT <limit>",
     "SELECT time FROM cpu WHERE <simple> OR <condition> ORDER BY time DESC LIMIT <limit>",
@@ -56,6 +57,8 @@ const AGGREGATES: &[&str] = &[
     "min(big)",
     "max(n)",
     "max(v) - min(v)",
+    "min(time)",
+    "max(time)",
 ];
 
 const BUCKETS: &[&str] = &[
@@ -154,6 +157,7 @@ fn sandbox() -> Sandbox {
         .with("compaction", "enabled", "false")
         .with("compaction", "rest_secs", "0")
         .with("compaction", "interval_secs", "1")
+        .with_variable("HYPERBYTEDB_TEST_SQL_IGNORES_COSTS", "1")
 }
 
 pub fn pushdown(reply: &Reply) -> bool {
@@ -236,6 +240,11 @@ fn long_panels_and_newest_rows_read_few_rows_and_say_so() {
     let daily = "SELECT toStartOfDay(time) AS day, host, avg(v) AS mean, count() FROM cpu GROUP BY day, host";
     for (statement, way, rows_max) in [
         (daily, "aggregates", 0),
+        (
+            "SELECT host, count(*), min(time), max(time) FROM cpu GROUP BY host",
+            "aggregates",
+            0,
+        ),
         (
             &format!(
                 "SELECT count() AS n FROM ({daily}) AS a JOIN ({daily}) AS b ON a.mean = b.mean"

@@ -11,7 +11,7 @@ mod snapshot;
 
 pub use direct::{
     Contest, DirectReader, FieldPoints, GroupSlice, GroupSlices, NewestPoints, PartialAggregates,
-    PointOrder, PointSelection, SeriesPoints, SeriesScan, SeriesStream, TableColumn, TablePeriod,
-    TableRange, TopPoints, aggregate_table, scan_table,
+    PointOrder, PointSelection, SeriesPoints, SeriesScan, SeriesStream, TableCall, TableColumn,
+    TablePeriod, TableRange, TopPoints, aggregate_table, scan_table,
 };
 pub use snapshot::Snapshot;

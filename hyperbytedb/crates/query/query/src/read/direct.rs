@@ -56,8 +56,8 @@ use crate::scan::{
 pub use series::{FieldPoints, SeriesPoints, SeriesScan, SeriesStream};
 pub use slices::{GroupSlice, GroupSlices};
 pub use table_scan::{
-    NewestPoints, PartialAggregates, PointOrder, PointSelection, TableColumn, TablePeriod,
-    TableRange, TopPoints, aggregate_table, scan_table,
+    NewestPoints, PartialAggregates, PointOrder, PointSelection, TableCall, TableColumn,
+    TablePeriod, TableRange, TopPoints, aggregate_table, scan_table,
 };
 pub use winners::Contest;
 

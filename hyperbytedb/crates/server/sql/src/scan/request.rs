@@ -10,7 +10,8 @@ use arrow_schema::{DataType, Field, Schema, TimeUnit};
 use points::FieldType;
 use query::expression::TextPattern;
 use query::read::{
-    NewestPoints, PartialAggregates, PointOrder, TableColumn, TablePeriod, TableRange, TopPoints,
+    NewestPoints, PartialAggregates, PointOrder, TableCall, TableColumn, TablePeriod, TableRange,
+    TopPoints,
 };
 use query::scan::{AggregateCall, AggregateFunction, BucketInterval, FieldComparison};
 use query::scan_stats::Pushdown;
@@ -148,11 +149,9 @@ impl ScanRequest {
 
     /// The columns of the stream, which are named by their positions.
     pub fn schema(&self) -> Schema {
+        let time = DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into()));
         let columns = self.columns.iter().map(|column| match column {
-            TableColumn::Time => {
-                let time = DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into()));
-                (time, false)
-            }
+            TableColumn::Time => (time.clone(), false),
             TableColumn::Tag(_) => {
                 let tag = DataType::Dictionary(Box::new(DataType::Int32), Box::new(DataType::Utf8));
                 (tag, false)
@@ -161,11 +160,14 @@ impl ScanRequest {
         });
         let calls = self.partials.iter().flat_map(|partials| &partials.calls);
         let calls = calls.map(|call| match call {
-            Some(call) if call.function == AggregateFunction::Mean => (DataType::Float64, true),
-            Some(call) if call.function != AggregateFunction::Count => {
+            TableCall::Field(call) if call.function == AggregateFunction::Mean => {
+                (DataType::Float64, true)
+            }
+            TableCall::Field(call) if call.function != AggregateFunction::Count => {
                 (arrow_type(call.field.field_type), true)
             }
-            _ => (DataType::Int64, true),
+            TableCall::Field(_) | TableCall::Points => (DataType::Int64, true),
+            TableCall::FirstTime | TableCall::LastTime => (time.clone(), false),
         });
         let field = |(index, (data_type, is_nullable)): (usize, (DataType, bool))| {
             Field::new(index.to_string(), data_type, is_nullable)
@@ -271,13 +273,11 @@ fn field_comparisons(
     Ok(comparisons)
 }
 
-/// `None` counts the points.
-fn aggregate_call(
-    call: PartialCall,
-    table: &[SqlColumn],
-) -> Result<Option<AggregateCall>, SqlError> {
+fn aggregate_call(call: PartialCall, table: &[SqlColumn]) -> Result<TableCall, SqlError> {
     let function = match call.function() {
-        PartialFunction::Points => return Ok(None),
+        PartialFunction::Points => return Ok(TableCall::Points),
+        PartialFunction::FirstTime => return Ok(TableCall::FirstTime),
+        PartialFunction::LastTime => return Ok(TableCall::LastTime),
         PartialFunction::Count => AggregateFunction::Count,
         PartialFunction::Sum => AggregateFunction::Sum,
         // See `ScanRequest::complete`.
@@ -290,7 +290,7 @@ fn aggregate_call(
             if function == AggregateFunction::Count
                 || !matches!(field.field_type, FieldType::String | FieldType::Boolean) =>
         {
-            Ok(Some(AggregateCall {
+            Ok(TableCall::Field(AggregateCall {
                 function,
                 field: field.clone(),
                 with_time: false,

@@ -16,7 +16,7 @@ use super::series::{MAX_PART_BYTES, MEMORY_SHARE, SPLIT_FACTOR};
 use super::units::ScanUnits;
 use super::winners::Contest;
 use super::{
-    DirectReader, PartialAggregates, SeriesScan, SeriesStream, TableColumn, TablePeriod,
+    DirectReader, PartialAggregates, SeriesScan, SeriesStream, TableCall, TableColumn, TablePeriod,
     TableRange, aggregate_table, ranges,
 };
 use crate::context::QueryContext;
@@ -306,7 +306,7 @@ impl GroupSlice<'_> {
         };
         let partials = PartialAggregates {
             keys: dimensions.iter().cloned().map(TableColumn::Tag).collect(),
-            calls: vec![None, Some(count)],
+            calls: vec![TableCall::Points, TableCall::Field(count)],
             periods: vec![TablePeriod {
                 time: self.view.time,
                 buckets: None,

@@ -18,7 +18,7 @@ use storage::{ReadView, Rows, SeriesFilter, SeriesId, SeriesSet, TimeSpan, tag_a
 
 use self::extremes::ExtremeSearch;
 pub use self::newest::NewestPoints;
-pub use self::partials::{PartialAggregates, TablePeriod, aggregate_table};
+pub use self::partials::{PartialAggregates, TableCall, TablePeriod, aggregate_table};
 pub use self::top::{PointOrder, TopPoints};
 use super::units::{ScanUnit, ScanUnits, has_any_value};
 use crate::context::QueryContext;

@@ -34,11 +34,47 @@ const CANDIDATES_MAX: usize = 8;
 pub struct PartialAggregates {
     /// Tags and the time. The time of a cell is its start, or that of the data within it.
     pub keys: Vec<TableColumn>,
-    /// `None` counts the points.
-    pub calls: Vec<Option<AggregateCall>>,
+    pub calls: Vec<TableCall>,
     /// Points outside of these are left out.
     pub periods: Vec<TablePeriod>,
     pub max_threads: usize,
+}
+
+/// A partial aggregate of a cell. It gives one column.
+#[derive(Debug, Clone)]
+pub enum TableCall {
+    /// The number of points, whichever fields they have.
+    Points,
+    /// The time of the earliest point, as a timestamp in UTC.
+    FirstTime,
+    /// The same for the latest point.
+    LastTime,
+    /// It must not ask for the time of its result.
+    Field(AggregateCall),
+}
+
+impl TableCall {
+    fn field(&self) -> Option<&FieldRef> {
+        match self {
+            Self::Field(call) => Some(&call.field),
+            Self::Points | Self::FirstTime | Self::LastTime => None,
+        }
+    }
+
+    /// The reader's call that gives the result, given a field that every point has.
+    fn for_reader(&self, common_field: &FieldRef) -> AggregateCall {
+        let function = match self {
+            Self::Field(call) => return call.clone(),
+            Self::Points => AggregateFunction::Count,
+            Self::FirstTime => AggregateFunction::First,
+            Self::LastTime => AggregateFunction::Last,
+        };
+        AggregateCall {
+            function,
+            field: common_field.clone(),
+            with_time: function != AggregateFunction::Count,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -61,8 +97,11 @@ pub fn aggregate_table(
     context: &QueryContext,
     mut visit: impl FnMut(Vec<ArrayRef>) -> bool,
 ) -> Result<(), QueryError> {
-    let fields: Vec<FieldRef> = (partials.calls.iter().flatten())
-        .map(|call| call.field.clone())
+    let fields: Vec<FieldRef> = partials
+        .calls
+        .iter()
+        .filter_map(TableCall::field)
+        .cloned()
         .collect();
     let reader = PointReader::new(view, fields.clone(), context);
 
@@ -87,7 +126,7 @@ pub fn aggregate_table(
                     partials,
                 };
                 let aggregated = match field {
-                    Some(field) => part.aggregate(field, context, &mut visit)?,
+                    Some(field) => part.aggregate(&field, context, &mut visit)?,
                     None => None,
                 };
                 let goes_on = match aggregated {
@@ -172,6 +211,10 @@ fn disjoint(mut times: Vec<TimeSpan>) -> Vec<TimeSpan> {
     times
 }
 
+fn timestamps(times: impl Iterator<Item = i64>) -> ArrayRef {
+    Arc::new(TimestampNanosecondArray::from_iter_values(times).with_timezone("UTC"))
+}
+
 /// Some series and times of one period.
 struct Part<'a> {
     view: ReadView,
@@ -184,7 +227,7 @@ impl Part<'_> {
     /// was sent because reducing the rows is the better way.
     fn aggregate(
         &self,
-        common_field: FieldRef,
+        common_field: &FieldRef,
         context: &QueryContext,
         visit: &mut impl FnMut(Vec<ArrayRef>) -> bool,
     ) -> Result<Option<bool>, QueryError> {
@@ -193,16 +236,15 @@ impl Part<'_> {
             return Ok(None);
         }
 
-        let points = AggregateCall {
-            function: AggregateFunction::Count,
-            field: common_field,
-            with_time: false,
-        };
-        let requested = (self.partials.calls.iter()).map(|call| call.as_ref().unwrap_or(&points));
-        let mut calls: Vec<AggregateCall> = requested.cloned().collect();
-        if calls.iter().all(|call| call.field != points.field) {
+        let mut calls: Vec<AggregateCall> = self
+            .partials
+            .calls
+            .iter()
+            .map(|call| call.for_reader(common_field))
+            .collect();
+        if calls.iter().all(|call| call.field != *common_field) {
             // The reader leaves out the cells in which no call has a value.
-            calls.push(points);
+            calls.push(TableCall::Points.for_reader(common_field));
         }
 
         let tags = self.partials.keys.iter().filter_map(|key| match key {
@@ -250,8 +292,22 @@ impl Part<'_> {
                 .flat_map(|tag| tag.as_string::<i32>());
             tag_array(values.map(|value| (value.unwrap_or_default(), 1)))
         })?;
-        let results = batch.columns()[tag_count + 1..].iter();
-        arrays.extend(results.take(self.partials.calls.len()).cloned());
+
+        let mut position = tag_count + 1;
+        for call in &self.partials.calls {
+            match call {
+                TableCall::Points | TableCall::Field(_) => {
+                    arrays.push(batch.column(position).clone());
+                    position += 1;
+                }
+                // The time follows the field's value.
+                TableCall::FirstTime | TableCall::LastTime => {
+                    let times = batch.column(position + 1).as_primitive::<Int64Type>();
+                    arrays.push(timestamps(times.values().iter().copied()));
+                    position += 2;
+                }
+            }
+        }
         Ok(arrays)
     }
 
@@ -277,18 +333,29 @@ impl Part<'_> {
         })?;
         let order: Vec<usize> = (0..cells.len()).collect();
         for call in &self.partials.calls {
-            let Some(call) = call else {
-                let counts = cells.iter().map(|cell| cell.len() as i64);
-                arrays.push(Arc::new(Int64Array::from_iter_values(counts)));
-                continue;
-            };
-            let values = field_values(rows, &call.field, units)?;
-            let entries = Entries::dense(&values, &rows.times);
-            let mut accumulator = new_accumulator(call);
-            for (slot, cell) in cells.iter().enumerate() {
-                accumulator.update(slot, &entries, cell.clone());
+            match call {
+                TableCall::Points => {
+                    let counts = cells.iter().map(|cell| cell.len() as i64);
+                    arrays.push(Arc::new(Int64Array::from_iter_values(counts)));
+                }
+                TableCall::FirstTime => {
+                    arrays.push(timestamps(cells.iter().map(|cell| rows.times[cell.start])));
+                }
+                TableCall::LastTime => {
+                    arrays.push(timestamps(
+                        cells.iter().map(|cell| rows.times[cell.end - 1]),
+                    ));
+                }
+                TableCall::Field(call) => {
+                    let values = field_values(rows, &call.field, units)?;
+                    let entries = Entries::dense(&values, &rows.times);
+                    let mut accumulator = new_accumulator(call);
+                    for (slot, cell) in cells.iter().enumerate() {
+                        accumulator.update(slot, &entries, cell.clone());
+                    }
+                    arrays.extend(accumulator.finish(&order, false));
+                }
             }
-            arrays.extend(accumulator.finish(&order, false));
         }
         Ok(arrays)
     }
@@ -304,10 +371,9 @@ impl Part<'_> {
         mut tag: impl FnMut(&str) -> ArrayRef,
     ) -> Result<Vec<ArrayRef>, QueryError> {
         // The first bucket may begin in an earlier period, or before the range.
-        let times = starts.map(|start| start.max(self.view.time.first));
-        let times = TimestampNanosecondArray::from_iter_values(times).with_timezone("UTC");
+        let times = timestamps(starts.map(|start| start.max(self.view.time.first)));
         let to_array = |key: &TableColumn| match key {
-            TableColumn::Time => Ok(Arc::new(times.clone()) as ArrayRef),
+            TableColumn::Time => Ok(times.clone()),
             TableColumn::Tag(key) => Ok(tag(key)),
             TableColumn::Field(field) => Err(QueryError::Internal(format!(
                 "cannot group partial aggregates by field {}",

@@ -13,7 +13,9 @@ use super::live_table::{LiveTable, Shape};
 use super::model::{DAY, END, Fields, HOUR, Host, START, host_name, signal_field, site_name};
 use super::reductions::{Point, is_selector, reduce, select};
 use crate::plan::predicate::translate;
-use crate::read::{PartialAggregates, SeriesScan, TablePeriod, TableRange, aggregate_table};
+use crate::read::{
+    PartialAggregates, SeriesScan, TableCall, TablePeriod, TableRange, aggregate_table,
+};
 use crate::scan::{
     AggregateCall, AggregateFunction, BucketInterval, FieldRef, Percent, Scan, ScanOutput,
     ScanReader, ScanWindow,
@@ -299,7 +301,7 @@ impl Question {
         let time = self.time;
         let partials = PartialAggregates {
             keys: Vec::new(),
-            calls: vec![None, Some(sum)],
+            calls: vec![TableCall::Points, TableCall::Field(sum)],
             periods: vec![TablePeriod {
                 time,
                 buckets: None,
