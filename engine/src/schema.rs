@@ -48,7 +48,7 @@ pub fn stream_field(table: &Table, column: u32) -> Field {
     Field::new(stream_column_name(table.id, column), data_type, nullable)
 }
 
-fn sql_type(column_type: ColumnType) -> &'static str {
+pub(crate) fn sql_type(column_type: ColumnType) -> &'static str {
     match column_type {
         ColumnType::Time => "DateTime64(9, 'UTC')",
         ColumnType::Tag => "LowCardinality(String)",

@@ -182,6 +182,9 @@ pub struct RowEstimate {
     /// The same, if the series that agree in the requested tags count as one.
     #[prost(uint64, tag = "4")]
     pub cells: u64,
+    /// The most series that one of the ranges selects.
+    #[prost(uint64, tag = "5")]
+    pub series: u64,
 }
 
 /// Asks for the rows of a table. The engine applies the statement's conditions again, so extra rows do no harm.

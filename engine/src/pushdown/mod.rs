@@ -15,6 +15,7 @@
 //! suffice only if the conditions are known exactly. `partials` replaces rows by aggregates.
 //!
 //! All reads of one stream get the same rows. Where their needs differ much, `reads` gives each a stream of its own.
+//! `dependencies` then narrows a large read by the rows of a small one.
 //!
 //! The plan also shows what joins need. `asof` narrows the right side of an `ASOF JOIN`, and `join_order` decides which
 //! side of another join is kept in memory.
@@ -23,6 +24,7 @@ mod aggregation;
 mod asof;
 mod cells;
 mod constant;
+mod dependencies;
 mod fields;
 mod join_order;
 mod partials;
@@ -49,6 +51,8 @@ use sql_syntax::tokenize;
 
 use self::aggregation::Aggregation;
 pub(crate) use self::aggregation::Call;
+pub use self::dependencies::RowProvider;
+use self::dependencies::{Dependency, find_dependencies};
 use self::join_order::JoinSides;
 use self::partials::PartialScan;
 pub use self::partials::PartialTable;
@@ -80,6 +84,8 @@ pub struct TableScan {
     /// Columns that chDB reads only to count the rows. Nulls do for these.
     pub placeholders: BTreeSet<u32>,
     rows: RowSet,
+    /// Of `rows`, only those in all of these can match the rows of other reads. They do not depend on the clock.
+    matches: Vec<RowSet>,
     /// Further rows.
     newest: Vec<Newest>,
     /// For each scan, the aggregation that consumes it, if partial aggregates could serve that.
@@ -125,6 +131,7 @@ pub struct ScanPlan {
     plans: Vec<Plan>,
     /// The reads in those plans. There are none if they must not be narrowed one by one.
     reads: Vec<Read>,
+    dependencies: Vec<Dependency>,
     copies: Copies,
     /// The names and types of the result's columns.
     result: Vec<(String, String)>,
@@ -205,15 +212,24 @@ impl ScanPlan {
             count: newest.count,
         });
         request.newest = newest.filter(|rows| !rows.ranges.is_empty()).collect();
-        if !self.clock.is_read || !(clock_ticked || self.clock.has_fractions) {
-            // The node would apply them to the newest rows too, which another scan needs.
-            if request.newest.is_empty() {
-                request.fields = scan.rows.field_conditions();
-            }
-            request.ranges = scan.rows.into_ranges();
-        } else if !self.clock.is_irregular {
-            request.ranges = scan.rows.without_upper_bounds().into_ranges();
+
+        let filtered = if !self.clock.is_read || !(clock_ticked || self.clock.has_fractions) {
+            scan.rows
+        } else if self.clock.is_irregular {
+            RowSet::all()
+        } else {
+            scan.rows.without_upper_bounds()
+        };
+        let rows = scan
+            .matches
+            .iter()
+            .fold(filtered, |rows, matching| rows.intersection(matching));
+        // The node would apply them to the newest rows too, which another scan needs.
+        if request.newest.is_empty() {
+            request.fields = rows.field_conditions();
         }
+        request.ranges = rows.into_ranges();
+
         if let Some(partial) = self.partials.get(&table_id) {
             partial.translate(&mut request);
         }
@@ -297,6 +313,10 @@ impl Planner<'_> {
 
                 let columns = plan.result_columns();
                 scans.result = columns.map(|(a, b)| (a.into(), b.into())).collect();
+
+                if narrows && (scans.reads.len() > 1 || !scans.joins.is_empty()) {
+                    scans.dependencies = find_dependencies(&scans.plans, self.tables, &text);
+                }
                 Some(scans)
             });
         ScanPlan {

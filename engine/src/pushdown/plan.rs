@@ -17,8 +17,8 @@ use super::ranking::{Ranking, SortKey, limited_window};
 use super::reads::Read;
 use super::rows::RowSet;
 use super::step::{
-    Columns, actions, advance, aggregate_name, column_names, evaluate, is_stream, keeps_rows, kind,
-    list, text,
+    Columns, StepId, actions, advance, aggregate_name, column_names, evaluate, is_stream,
+    keeps_rows, kind, list, text,
 };
 use super::time::TimeExpression;
 use super::value::{Scope, Value};
@@ -36,6 +36,7 @@ const PLAIN_SOURCES: [&str; 5] = [
 
 /// A scan, and what is known at the step that it has reached.
 struct Flow<'a> {
+    step: StepId,
     table_id: u32,
     scan: TableScan,
     columns: Columns<'a, Value>,
@@ -272,6 +273,7 @@ impl<'p> Walker<'p> {
         let (table_id, _) = parse_stream_column_name(column_names(step).next()?)?;
         let table = self.tables.get(&table_id)?;
         let mut flow = Flow {
+            step: StepId::new(step),
             table_id,
             scan: TableScan {
                 rows: RowSet::all(),
@@ -340,6 +342,7 @@ impl<'p> Walker<'p> {
         }
 
         self.scans.reads.push(Read {
+            step: flow.step,
             table_id: flow.table_id,
             scan: flow.scan.clone(),
         });

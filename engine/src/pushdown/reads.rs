@@ -10,10 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 use serde_json::Value as Json;
-use sql_protocol::{EstimateRows, OpenScan};
+use sql_protocol::{EstimateRows, OpenScan, RowEstimate};
 
 use super::plan::Plan;
-use super::step::{kind, list};
+use super::step::{StepId, kind, list};
 use super::{Planner, ScanPlan, TableScan, subquery};
 use crate::schema::{FIRST_TEMPORARY_ID, stream_name};
 
@@ -25,9 +25,13 @@ const HASHED_NAMES: [&str; 2] = ["__set_", "_runtime_filter_"];
 /// For the id of each copy, that of its table.
 pub type Copies = BTreeMap<u32, u32>;
 
+/// Asks the node.
+pub(super) type Estimator<'a> = &'a dyn Fn(EstimateRows) -> Option<RowEstimate>;
+
 /// One step of a plan that reads a table, with what that step alone needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Read {
+    pub step: StepId,
     pub table_id: u32,
     pub scan: TableScan,
 }
@@ -85,32 +89,37 @@ impl ScanPlan {
     }
 
     fn count_saved_values(&self, table_id: u32, planner: &Planner<'_>) -> Option<u64> {
-        let count_values = |scan: &TableScan| {
-            let columns = scan.columns.iter().copied().collect();
-            let request = self.request_for(table_id, scan, columns, false);
-            Some(estimate_sent_rows(&request, planner)? * scan.columns.len().max(1) as u64)
+        let count_rows = |scan: &TableScan| {
+            let request = self.request_for(table_id, scan, Vec::new(), false);
+            estimate_sent_rows(&request, planner.estimate)
         };
+        let width = |scan: &TableScan| scan.columns.len().max(1) as u64;
 
-        let shared = count_values(self.tables.get(&table_id)?)?;
-        let total = shared.saturating_mul(self.reads_of(table_id).count() as u64);
+        let shared = self.tables.get(&table_id)?;
+        let total = count_rows(shared)? * width(shared) * self.reads_of(table_id).count() as u64;
         if total < SAVED_VALUES_MIN {
             return None;
         }
 
         self.reads_of(table_id).try_fold(total, |saved, read| {
-            Some(saved.saturating_sub(count_values(&read.scan)?))
+            let mut rows = count_rows(&read.scan)?;
+            // Only a read with a stream of its own can be narrowed by another one.
+            if self.has_small_source(read, rows, planner.estimate) {
+                rows /= 2;
+            }
+            Some(saved.saturating_sub(rows * width(&read.scan)))
         })
     }
 }
 
 /// Top rows, the newest rows and partial aggregates count as nothing. A condition on a field is taken to pass half of the
 /// rows.
-pub(super) fn estimate_sent_rows(request: &OpenScan, planner: &Planner<'_>) -> Option<u64> {
+pub(super) fn estimate_sent_rows(request: &OpenScan, estimate: Estimator<'_>) -> Option<u64> {
     if request.ranges.is_empty() || !request.top.is_empty() || request.partials.is_some() {
         return Some(0);
     }
 
-    let estimate = (planner.estimate)(EstimateRows {
+    let estimate = estimate(EstimateRows {
         table_id: request.table_id,
         ranges: request.ranges.clone(),
         ..EstimateRows::default()

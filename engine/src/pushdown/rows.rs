@@ -63,6 +63,11 @@ impl RowRange {
     }
 
     fn intersection(&self, other: &Self) -> Option<Self> {
+        // Copying the values of the tags takes far longer than this.
+        if self.max_time < other.min_time || other.max_time < self.min_time {
+            return None;
+        }
+
         let mut both = self.clone();
         both.min_time = self.min_time.max(other.min_time);
         both.max_time = self.max_time.min(other.max_time);
@@ -71,7 +76,7 @@ impl RowRange {
             allowed.retain(|value| values.contains(value));
         }
         both.tests.extend(other.tests.iter().cloned());
-        let is_empty = both.min_time > both.max_time || both.tags.values().any(BTreeSet::is_empty);
+        let is_empty = both.tags.values().any(BTreeSet::is_empty);
         (!is_empty).then_some(both)
     }
 
@@ -211,6 +216,15 @@ impl RowSet {
             ..Self::from_ranges(self.ranges.iter().chain(&other.ranges).cloned())
         };
         either.widened_if(self.is_widened || other.is_widened)
+    }
+
+    /// The union of sets, without their comparisons of fields.
+    pub fn union_of_ranges(sets: impl Iterator<Item = Self>) -> Self {
+        Self::from_ranges(sets.flat_map(|set| set.ranges)).widened_if(true)
+    }
+
+    pub fn range_count(&self) -> usize {
+        self.ranges.len()
     }
 
     pub fn intersection(&self, other: &Self) -> Self {

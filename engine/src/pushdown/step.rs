@@ -7,6 +7,16 @@ use serde_json::Value as Json;
 /// What an analysis knows about the columns of a step, by name. The default of `V` means that nothing is known.
 pub(super) type Columns<'a, V> = BTreeMap<&'a str, V>;
 
+/// Tells a step from all others for as long as its plan exists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct StepId(usize);
+
+impl StepId {
+    pub fn new(step: &Json) -> Self {
+        Self(std::ptr::from_ref(step).addr())
+    }
+}
+
 /// Runs a step's program, whose registers are reused, and returns its named outputs. `compute` gives the result of an
 /// action other than an input or an alias.
 pub(super) fn evaluate<'p, V: Clone + Default>(

@@ -5,7 +5,7 @@
 //! depend on the order of rows. So each is planned by itself, innermost first, and replaced in the text that gets
 //! explained. The replacement is an opaque value of the same type, unless the subquery gives a time that is the same on
 //! every run, such as `max(time)`. Then it is run, and the replacement is its result. The statement runs it again, on the
-//! same points.
+//! same points. An opaque value carries the number of its subquery, so that `dependencies` can tell where it comes from.
 //!
 //! A subquery that is missed here, or cannot be planned by itself, stays in place. If it then reads a table during
 //! planning, planning fails and the statement reads everything.
@@ -22,7 +22,8 @@ use crate::schema::FIRST_TEMPORARY_ID;
 use crate::statement::{is_any_keyword, is_name};
 
 const SUBQUERIES_MAX: usize = 32;
-const OPAQUE_INDEX: &str = "rand('opaque') % 2";
+/// The argument of `rand` in an opaque value. The number of its subquery may follow.
+const OPAQUE_SEED: &str = "opaque";
 /// The numbers of newest rows among which to look for one that passes a filter which the node cannot apply.
 const PROBE_ROWS: [u32; 4] = [64, 2048, 65_536, 1 << 20];
 
@@ -50,6 +51,7 @@ pub(super) fn hide_scalars(
     let mut query = query.to_owned();
     let mut scans = ScanPlan::default();
     let mut skipped = 0;
+    let mut planned_texts = Vec::new();
     for _ in 0..SUBQUERIES_MAX {
         let tokens: Vec<_> = tokenize(&query).collect();
         let Some(scalar) = scalars(&tokens).into_iter().nth(skipped) else {
@@ -69,12 +71,20 @@ pub(super) fn hide_scalars(
             continue;
         };
         let mut subquery_scans = planner.scans(&plan, &alone, narrows)?;
+
+        // Equal subqueries must stay equal, or one in `GROUP BY` would no longer be the one that is selected.
+        planned_texts.push(query[scalar.query.clone()].to_owned());
+        let number = planned_texts
+            .iter()
+            .position(|text| *text == query[scalar.query.clone()]);
+
         let replacement = if scalar.is_exists {
-            opaque("1")
+            opaque("1", None)
         } else {
             let time =
                 narrows.then(|| repeatable_time(planner, &plan, &alone, &mut subquery_scans));
-            time.flatten().unwrap_or_else(|| opaque_value(&plan))
+            time.flatten()
+                .unwrap_or_else(|| opaque_value(&plan, number))
         };
         scans.merge(subquery_scans);
         query.replace_range(scalar.start..scalar.query.end, &format!(" {replacement} "));
@@ -172,20 +182,31 @@ fn with_clause<'a>(query: &'a str, tokens: &[Token<'_>]) -> &'a str {
     }
 }
 
-/// An expression with the type of `value` that is not a constant.
-fn opaque(value: &str) -> String {
-    format!("arrayElement([{value}], {OPAQUE_INDEX})")
+/// An expression with the type of `value` that is not a constant. It may stand for the result of the subquery whose plan
+/// has this number.
+fn opaque(value: &str, number: Option<usize>) -> String {
+    let number = number.map_or_else(String::new, |number| number.to_string());
+    format!("arrayElement([{value}], rand('{OPAQUE_SEED}{number}') % 2)")
+}
+
+/// The number of the subquery for which an opaque value stands, given the argument of its `rand`.
+pub(super) fn opaque_number(seed: &str) -> Option<usize> {
+    seed.strip_prefix(OPAQUE_SEED)?.parse().ok()
+}
+
+fn has_opaque_value(text: &str) -> bool {
+    text.contains(&format!("rand('{OPAQUE_SEED}"))
 }
 
 /// Returns true if the name of a column may stem from what has replaced a subquery, and so is not its real name.
 pub(super) fn is_stand_in(name: &str) -> bool {
-    name.contains("'opaque'") || name.contains("fromUnixTimestamp64Nano")
+    has_opaque_value(name) || name.contains("fromUnixTimestamp64Nano")
 }
 
 /// The clause with which to explain `query`. ClickHouse decides whether it can simplify an outer join by evaluating the
 /// filter, and would take an opaque value for the real one.
 pub(super) fn settings_clause(query: &str) -> &'static str {
-    if query.contains(OPAQUE_INDEX) {
+    if has_opaque_value(query) {
         "SETTINGS query_plan_convert_outer_join_to_inner_join = 0, query_plan_convert_any_join_to_semi_or_anti_join = 0"
     } else {
         ""
@@ -193,14 +214,14 @@ pub(super) fn settings_clause(query: &str) -> &'static str {
 }
 
 /// An opaque value of the subquery's type.
-fn opaque_value(plan: &Plan) -> String {
+fn opaque_value(plan: &Plan, number: Option<usize>) -> String {
     let value = |data_type: &str| format!("defaultValueOfTypeName({})", quote_string(data_type));
     match plan.result_types().as_slice() {
         [data_type] if matches!(base_type(data_type), "Array" | "Map" | "Tuple") => {
-            opaque(&value(data_type))
+            opaque(&value(data_type), None)
         }
-        [data_type] => opaque(&format!("toNullable({})", value(data_type))),
-        types => opaque(&value(&format!("Tuple({})", types.join(", ")))),
+        [data_type] => opaque(&format!("toNullable({})", value(data_type)), number),
+        types => opaque(&value(&format!("Tuple({})", types.join(", "))), None),
     }
 }
 
@@ -218,7 +239,7 @@ fn repeatable_time(
     // An opaque value in the text stands for an inner subquery, whose real result is not known.
     let is_repeatable = plan.is_repeatable()
         && !ClockUse::from_query(&planner.with_filters(query)).is_read
-        && !query.contains(OPAQUE_INDEX)
+        && !has_opaque_value(query)
         // The node can serve a partial table only once the whole statement has been planned.
         && scans.tables.keys().all(|id| scans.source_id(*id) < FIRST_TEMPORARY_ID);
     if !is_repeatable || !base_type(data_type).starts_with("DateTime") {

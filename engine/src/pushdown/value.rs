@@ -81,6 +81,12 @@ impl Scope {
         let conditions = || arguments.iter().map(|argument| argument.rows());
         if let Some(comparison) = Comparison::from_function(function) {
             return match arguments {
+                // ClickHouse leaves this in a correlated subquery that it has turned into a join.
+                [Value::Tag(left), Value::Tag(right)]
+                    if left == right && comparison == Comparison::Equal =>
+                {
+                    Some(Value::Condition(RowSet::all()))
+                }
                 [value, Value::Constant(constant)] => compare(value, comparison, constant),
                 [Value::Constant(constant), value] => {
                     compare(value, comparison.flipped(), constant)
@@ -107,6 +113,8 @@ impl Scope {
             ("isNotNull", [Value::Field(column)]) | ("not", [Value::IsNull(column)]) => {
                 Some(Value::Condition(RowSet::with_value(*column)))
             }
+            // A join drops some of the series early that it would drop anyway.
+            ("__applyFilter", [_, Value::Tag(_)]) => Some(Value::Condition(RowSet::all())),
             ("not", [value]) => Some(Value::Condition(value.rows().negation())),
             ("and", _) => conditions()
                 .reduce(|a, b| a.intersection(&b))

@@ -6,18 +6,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use arrow_array::RecordBatch;
 use chdb_rust::admin::QueryClass;
 use hyperbytedb_engine::addresses;
 use hyperbytedb_engine::equivalents::name_equivalents;
 use hyperbytedb_engine::error::{self, code, engine_error, read_only};
 use hyperbytedb_engine::parameters;
-use hyperbytedb_engine::pushdown::ScanPlan;
+use hyperbytedb_engine::pushdown::{RowProvider, ScanPlan};
 use hyperbytedb_engine::rewrite::{
     self, Analyzer, AsofRemedy, Circumstances, Corrections, Rewritten,
 };
 use hyperbytedb_engine::settings::{JOIN_ALGORITHM, fixes_join_order, limits_result};
 use hyperbytedb_engine::statement::{Statement, lists_databases};
-use sql_protocol::{Done, EngineError, Run, Start};
+use sql_protocol::{Done, EngineError, EstimateRows, OpenScan, RowEstimate, Run, Start};
 use sql_syntax::tokenize;
 use sql_syntax::{StatementParts, quote_string};
 
@@ -252,7 +253,7 @@ impl Executor {
         };
 
         let planned_at = current_second();
-        let (plan, planned_body) = (planning != Planning::Off)
+        let (mut plan, planned_body) = (planning != Planning::Off)
             .then(|| self.planner(&connection, &statement, run).plan())
             .flatten()
             .unwrap_or_default();
@@ -275,6 +276,10 @@ impl Executor {
 
         let is_swapped =
             planning == Planning::Full && self.order_join(&connection, &statement, &plan)?;
+        // This comes last, since any other query would close the scans that it opens.
+        if !statement.setting_names().any(fixes_join_order) {
+            plan.narrow_dependent_reads(self, self.start.ignore_costs);
+        }
 
         let planned_tables: Vec<u32> = plan.tables.keys().copied().collect();
         self.scans.allow(plan, planned_at);
@@ -472,6 +477,16 @@ impl Executor {
             message.push_str(". No database is selected: choose one, or write database.table");
         }
         name_equivalents(EngineError { code, message }, &run.text)
+    }
+}
+
+impl RowProvider for Executor {
+    fn estimate(&self, request: EstimateRows) -> Option<RowEstimate> {
+        self.control.estimate_rows(request).ok()
+    }
+
+    fn fetch(&self, request: OpenScan, rows_max: u64) -> Option<Vec<RecordBatch>> {
+        self.scans.prefetch(request, rows_max)
     }
 }
 

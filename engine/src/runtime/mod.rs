@@ -6,6 +6,7 @@ mod control;
 mod execute;
 mod output;
 mod planning;
+mod prefetch;
 pub mod process;
 mod runner;
 mod sandbox;

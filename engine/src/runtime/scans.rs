@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use sql_protocol::{OpenScan, Table};
 
 use super::control::Control;
+use super::prefetch::PrefetchedScans;
 
 pub type Batches = Box<dyn Iterator<Item = Result<RecordBatch, ArrowError>> + Send>;
 
@@ -56,6 +57,7 @@ pub fn current_second() -> u64 {
 pub struct Scans {
     source: Arc<dyn RowSource>,
     state: Mutex<State>,
+    prefetched: Mutex<PrefetchedScans>,
 }
 
 #[derive(Default)]
@@ -72,6 +74,7 @@ impl Scans {
         Self {
             source,
             state: Mutex::default(),
+            prefetched: Mutex::default(),
         }
     }
 
@@ -82,7 +85,15 @@ impl Scans {
 
     /// Closes every scan, and returns why one has failed, if any has.
     pub fn finish(&self) -> Option<String> {
+        *self.prefetched.lock() = PrefetchedScans::default();
         std::mem::take(&mut *self.state.lock()).failure
+    }
+
+    /// See [`PrefetchedScans::fetch`]. Until [`Self::finish`], the first scan with the same request gets the rows.
+    pub fn prefetch(&self, request: OpenScan, rows_max: u64) -> Option<Vec<RecordBatch>> {
+        self.prefetched
+            .lock()
+            .fetch(&*self.source, request, rows_max)
     }
 
     /// Prepares a scan, in place of any earlier one at that address, and returns its fields.
@@ -98,7 +109,7 @@ impl Scans {
     pub fn touch(&self, table: &Table) -> Result<(), ArrowError> {
         let scan = Scan::new(table, self.state.lock().plan.as_ref());
         match scan.progress {
-            Progress::Planned(request) => self.source.open(request).map(drop),
+            Progress::Planned(request) => self.open(request).map(drop),
             _ => Ok(()),
         }
     }
@@ -106,7 +117,7 @@ impl Scans {
     pub fn next_batch(&self, address: usize) -> Result<Option<StructArray>, ArrowError> {
         let scan = self.state.lock().scans.get(&address).cloned();
         let batch = match scan {
-            Some(scan) => scan.lock().next_batch(&*self.source),
+            Some(scan) => scan.lock().next_batch(self),
             None => Err(ArrowError::CDataInterface(
                 "chDB read a stream without asking for its schema".into(),
             )),
@@ -118,6 +129,13 @@ impl Scans {
                 .get_or_insert_with(|| error.to_string());
         }
         batch
+    }
+}
+
+impl RowSource for Scans {
+    fn open(&self, request: OpenScan) -> Result<Batches, ArrowError> {
+        let prefetched = self.prefetched.lock().take(&request);
+        prefetched.map_or_else(|| self.source.open(request), Ok)
     }
 }
 

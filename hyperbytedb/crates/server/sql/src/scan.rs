@@ -17,7 +17,7 @@ use query::context::QueryContext;
 use query::error::QueryError;
 use query::read::{PointSelection, TableColumn, aggregate_table, scan_table};
 use sql_protocol::{EstimateRows, OpenScan, RowEstimate};
-use storage::{Engine, ReadView, TimeSpan};
+use storage::{Engine, ReadView, SeriesSet, TimeSpan};
 
 use self::cells::estimate_cells;
 use self::request::ScanRequest;
@@ -117,6 +117,11 @@ impl<'a> ScanSource<'a> {
             let row_bytes = tag_bytes + part.local_row_bytes(range.time, &column_ids);
             estimate.row_bytes = estimate.row_bytes.max(row_bytes);
             estimate.rows += part.prorate_slice_rows(range.time);
+
+            let series = part
+                .selection()
+                .map_or(view.table_series_count(), SeriesSet::len);
+            estimate.series = estimate.series.max(series);
 
             if bucket_ns > 0 {
                 let cells = estimate_cells(&part, &tags, bucket_ns.cast_unsigned());
