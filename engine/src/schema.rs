@@ -6,6 +6,13 @@ use arrow_schema::{DataType, Field, TimeUnit};
 use sql_protocol::{Column, ColumnType, Table};
 use sql_syntax::quote_identifier;
 
+/// The database of the views that exist only for one statement.
+pub const INTERNAL_DATABASE: &str = "_hyperbytedb";
+/// The node's tables have lower ids than those that exist only for one statement.
+pub const FIRST_TEMPORARY_ID: u32 = u32::MAX / 2;
+/// The index of the time among a table's columns.
+pub(crate) const TIME_COLUMN: u32 = 0;
+
 #[must_use]
 pub fn stream_name(table_id: u32) -> String {
     format!("t{table_id}")
@@ -41,7 +48,7 @@ pub fn stream_field(table: &Table, column: u32) -> Field {
     Field::new(stream_column_name(table.id, column), data_type, nullable)
 }
 
-fn sql_type(column_type: ColumnType) -> &'static str {
+pub(crate) fn sql_type(column_type: ColumnType) -> &'static str {
     match column_type {
         ColumnType::Time => "DateTime64(9, 'UTC')",
         ColumnType::Tag => "LowCardinality(String)",

@@ -62,6 +62,9 @@ pub struct Start {
     /// Turns off every check above the sandbox. Only tests of the sandbox set this; a node never does.
     #[prost(bool, tag = "6")]
     pub skip_statement_checks: bool,
+    /// Narrows reads even where that costs more than it saves. Tests set this to get by with small tables.
+    #[prost(bool, tag = "7")]
+    pub ignore_costs: bool,
 }
 
 /// Applies `changes`, then runs one statement.
@@ -179,6 +182,9 @@ pub struct RowEstimate {
     /// The same, if the series that agree in the requested tags count as one.
     #[prost(uint64, tag = "4")]
     pub cells: u64,
+    /// The most series that one of the ranges selects.
+    #[prost(uint64, tag = "5")]
+    pub series: u64,
 }
 
 /// Asks for the rows of a table. The engine applies the statement's conditions again, so extra rows do no harm.
@@ -208,7 +214,14 @@ pub struct OpenScan {
     /// Of the rows in `ranges`, only those that meet all these conditions are needed. They do not go with `newest`,
     /// `partials` or `top`.
     #[prost(message, repeated, tag = "8")]
-    pub fields: Vec<FieldCondition>,
+    pub fields: Vec<FieldAlternatives>,
+}
+
+/// Holds for a row that meets at least one of the conditions.
+#[derive(Clone, PartialEq, Message)]
+pub struct FieldAlternatives {
+    #[prost(message, repeated, tag = "1")]
+    pub conditions: Vec<FieldCondition>,
 }
 
 /// Compares a requested field with a number, without rounding either. It is false for a row that lacks the field.
@@ -290,13 +303,13 @@ pub struct Partials {
 pub struct PartialCall {
     #[prost(enumeration = "PartialFunction", tag = "1")]
     pub function: i32,
-    /// The index of a field. [`PartialFunction::Points`] ignores it.
+    /// The index of a field. The functions of whole points ignore it.
     #[prost(uint32, tag = "2")]
     pub column: u32,
 }
 
-/// Counts are integers. Except for `FloatSum`, the others have the type of their field, which must be a number. All are
-/// null if no point has the field.
+/// Counts are integers. Except for `FloatSum`, the other functions of a field have its type, which must be a number. They
+/// are null if no point has the field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Enumeration)]
 pub enum PartialFunction {
     /// The number of points, whichever fields they have.
@@ -308,6 +321,10 @@ pub enum PartialFunction {
     Max = 4,
     /// The sum as a float, which does not wrap around. The same scan must ask for the field's `Count`.
     FloatSum = 5,
+    /// The time of the earliest point, whichever fields it has.
+    FirstTime = 6,
+    /// The same for the latest point.
+    LastTime = 7,
 }
 
 /// A time range, in nanoseconds with both ends included.

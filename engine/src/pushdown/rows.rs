@@ -1,18 +1,18 @@
 //! Sets of rows, as unions of time ranges with conditions on tags. Every operation may widen its result, and then
 //! says so.
 //!
-//! A set also notes the comparisons of fields that all its rows must pass. A field can be null, and the node may ignore
+//! A set also notes the comparisons of fields that its rows must pass. A field can be null, and the node may ignore
 //! such a comparison, so a set that has one always counts as widened.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sql_protocol::{FieldCondition, ScanRange, TagCondition};
+use sql_protocol::{FieldAlternatives, ScanRange, TagCondition};
 
-use super::fields::FieldTest;
+use super::fields::{FieldFilter, FieldTest};
 
 /// A set with more ranges than this becomes one range that covers them all.
 const RANGES_MAX: usize = 64;
-/// A range forgets its further tests of tags, and a set those of fields.
+/// A range forgets its further tests of tags.
 const TESTS_MAX: usize = 16;
 /// The complement of a set can have exponentially more ranges.
 const NEGATED_RANGES_MAX: usize = 8;
@@ -63,6 +63,11 @@ impl RowRange {
     }
 
     fn intersection(&self, other: &Self) -> Option<Self> {
+        // Copying the values of the tags takes far longer than this.
+        if self.max_time < other.min_time || other.max_time < self.min_time {
+            return None;
+        }
+
         let mut both = self.clone();
         both.min_time = self.min_time.max(other.min_time);
         both.max_time = self.max_time.min(other.max_time);
@@ -71,7 +76,7 @@ impl RowRange {
             allowed.retain(|value| values.contains(value));
         }
         both.tests.extend(other.tests.iter().cloned());
-        let is_empty = both.min_time > both.max_time || both.tags.values().any(BTreeSet::is_empty);
+        let is_empty = both.tags.values().any(BTreeSet::is_empty);
         (!is_empty).then_some(both)
     }
 
@@ -128,8 +133,8 @@ pub(super) struct RowSet {
     pub is_widened: bool,
     /// If not empty, the only rows too many are those in which one of these fields is null.
     required_fields: BTreeSet<u32>,
-    /// The condition is true for no row that fails one of these.
-    field_tests: BTreeSet<FieldTest>,
+    /// The condition is true for no row that fails this.
+    field_filter: FieldFilter,
 }
 
 impl RowSet {
@@ -160,16 +165,13 @@ impl RowSet {
 
     pub fn with_field_test(test: FieldTest) -> Self {
         Self {
-            field_tests: BTreeSet::from([test]),
+            field_filter: FieldFilter::any_of(BTreeSet::from([test])),
             ..Self::unknown()
         }
     }
 
-    pub fn field_conditions(&self) -> Vec<FieldCondition> {
-        self.field_tests
-            .iter()
-            .map(|test| test.to_condition())
-            .collect()
+    pub fn field_conditions(&self) -> Vec<FieldAlternatives> {
+        self.field_filter.to_conditions()
     }
 
     /// The fields such that exactly the rows of the set that have them all satisfy the condition; `None` if the set is
@@ -204,28 +206,32 @@ impl RowSet {
     }
 
     pub fn union(&self, other: &Self) -> Self {
-        let field_tests = match (self.ranges.is_empty(), other.ranges.is_empty()) {
-            (true, _) => other.field_tests.clone(),
-            (_, true) => self.field_tests.clone(),
-            _ => &self.field_tests & &other.field_tests,
+        let field_filter = match (self.ranges.is_empty(), other.ranges.is_empty()) {
+            (true, _) => other.field_filter.clone(),
+            (_, true) => self.field_filter.clone(),
+            _ => self.field_filter.or(&other.field_filter),
         };
         let either = Self {
-            field_tests,
+            field_filter,
             ..Self::from_ranges(self.ranges.iter().chain(&other.ranges).cloned())
         };
         either.widened_if(self.is_widened || other.is_widened)
+    }
+
+    /// The union of sets, without their comparisons of fields.
+    pub fn union_of_ranges(sets: impl Iterator<Item = Self>) -> Self {
+        Self::from_ranges(sets.flat_map(|set| set.ranges)).widened_if(true)
+    }
+
+    pub fn range_count(&self) -> usize {
+        self.ranges.len()
     }
 
     pub fn intersection(&self, other: &Self) -> Self {
         let pairs = (self.ranges.iter())
             .flat_map(|a| other.ranges.iter().filter_map(|b| a.intersection(b)));
         let both = Self {
-            field_tests: self
-                .field_tests
-                .union(&other.field_tests)
-                .take(TESTS_MAX)
-                .copied()
-                .collect(),
+            field_filter: self.field_filter.and(&other.field_filter),
             ..Self::from_ranges(pairs)
         };
 

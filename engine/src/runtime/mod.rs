@@ -5,6 +5,8 @@ mod connection;
 mod control;
 mod execute;
 mod output;
+mod planning;
+mod prefetch;
 pub mod process;
 mod runner;
 mod sandbox;

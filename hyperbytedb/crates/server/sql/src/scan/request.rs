@@ -10,11 +10,14 @@ use arrow_schema::{DataType, Field, Schema, TimeUnit};
 use points::FieldType;
 use query::expression::TextPattern;
 use query::read::{
-    NewestPoints, PartialAggregates, PointOrder, TableColumn, TablePeriod, TableRange, TopPoints,
+    NewestPoints, PartialAggregates, PointOrder, TableCall, TableColumn, TablePeriod, TableRange,
+    TopPoints,
 };
 use query::scan::{AggregateCall, AggregateFunction, BucketInterval, FieldComparison};
 use query::scan_stats::Pushdown;
-use sql_protocol::{OpenScan, PartialCall, PartialFunction, Period, ScanRange, TopRows};
+use sql_protocol::{
+    FieldCondition, OpenScan, PartialCall, PartialFunction, Period, ScanRange, TopRows,
+};
 use storage::{SeriesFilter, TimeSpan, arrow_type};
 
 use super::fields::exact_comparison;
@@ -28,7 +31,7 @@ const PERIODS_MAX: usize = 1024;
 const TOP_ROWS_MAX: usize = 2;
 /// A scan compiles only so many patterns, and ignores the others.
 const PATTERNS_MAX: usize = 128;
-/// The same for conditions on fields.
+/// The same for conditions on fields, and for the alternatives in each.
 const COMPARISONS_MAX: usize = 64;
 
 pub(super) struct ScanRequest {
@@ -39,7 +42,7 @@ pub(super) struct ScanRequest {
     /// The position of each sum as a float in the stream, with that of its count.
     float_sums: Vec<(usize, usize)>,
     pub top: Vec<TopPoints>,
-    pub comparisons: Vec<FieldComparison>,
+    pub comparisons: Vec<Vec<FieldComparison>>,
 }
 
 impl ScanRequest {
@@ -146,11 +149,9 @@ impl ScanRequest {
 
     /// The columns of the stream, which are named by their positions.
     pub fn schema(&self) -> Schema {
+        let time = DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into()));
         let columns = self.columns.iter().map(|column| match column {
-            TableColumn::Time => {
-                let time = DataType::Timestamp(TimeUnit::Nanosecond, Some("UTC".into()));
-                (time, false)
-            }
+            TableColumn::Time => (time.clone(), false),
             TableColumn::Tag(_) => {
                 let tag = DataType::Dictionary(Box::new(DataType::Int32), Box::new(DataType::Utf8));
                 (tag, false)
@@ -159,11 +160,14 @@ impl ScanRequest {
         });
         let calls = self.partials.iter().flat_map(|partials| &partials.calls);
         let calls = calls.map(|call| match call {
-            Some(call) if call.function == AggregateFunction::Mean => (DataType::Float64, true),
-            Some(call) if call.function != AggregateFunction::Count => {
+            TableCall::Field(call) if call.function == AggregateFunction::Mean => {
+                (DataType::Float64, true)
+            }
+            TableCall::Field(call) if call.function != AggregateFunction::Count => {
                 (arrow_type(call.field.field_type), true)
             }
-            _ => (DataType::Int64, true),
+            TableCall::Field(_) | TableCall::Points => (DataType::Int64, true),
+            TableCall::FirstTime | TableCall::LastTime => (time.clone(), false),
         });
         let field = |(index, (data_type, is_nullable)): (usize, (DataType, bool))| {
             Field::new(index.to_string(), data_type, is_nullable)
@@ -239,38 +243,41 @@ fn top_points(
     })
 }
 
+/// Leaves out a whole list of alternatives unless the reader can test each of them.
 fn field_comparisons(
     request: &OpenScan,
     table: &[SqlColumn],
-) -> Result<Vec<FieldComparison>, SqlError> {
+) -> Result<Vec<Vec<FieldComparison>>, SqlError> {
     let are_allowed =
         request.newest.is_empty() && request.partials.is_none() && request.top.is_empty();
+    let translate = |condition: &FieldCondition| match find_column(table, condition.column)? {
+        TableColumn::Field(field) if are_allowed && request.columns.contains(&condition.column) => {
+            Ok(exact_comparison(field, condition))
+        }
+        _ => Err(SqlError::protocol(
+            "the scan cannot have these conditions on fields",
+        )),
+    };
 
     let mut comparisons = Vec::new();
-    for condition in request.fields.iter().take(COMPARISONS_MAX) {
-        match find_column(table, condition.column)? {
-            TableColumn::Field(field)
-                if are_allowed && request.columns.contains(&condition.column) =>
-            {
-                comparisons.extend(exact_comparison(field, condition));
-            }
-            _ => {
-                return Err(SqlError::protocol(
-                    "the scan cannot have these conditions on fields",
-                ));
-            }
+    for alternatives in request.fields.iter().take(COMPARISONS_MAX) {
+        if (1..=COMPARISONS_MAX).contains(&alternatives.conditions.len()) {
+            let translated: Option<Vec<_>> = alternatives
+                .conditions
+                .iter()
+                .map(translate)
+                .collect::<Result<_, _>>()?;
+            comparisons.extend(translated);
         }
     }
     Ok(comparisons)
 }
 
-/// `None` counts the points.
-fn aggregate_call(
-    call: PartialCall,
-    table: &[SqlColumn],
-) -> Result<Option<AggregateCall>, SqlError> {
+fn aggregate_call(call: PartialCall, table: &[SqlColumn]) -> Result<TableCall, SqlError> {
     let function = match call.function() {
-        PartialFunction::Points => return Ok(None),
+        PartialFunction::Points => return Ok(TableCall::Points),
+        PartialFunction::FirstTime => return Ok(TableCall::FirstTime),
+        PartialFunction::LastTime => return Ok(TableCall::LastTime),
         PartialFunction::Count => AggregateFunction::Count,
         PartialFunction::Sum => AggregateFunction::Sum,
         // See `ScanRequest::complete`.
@@ -283,7 +290,7 @@ fn aggregate_call(
             if function == AggregateFunction::Count
                 || !matches!(field.field_type, FieldType::String | FieldType::Boolean) =>
         {
-            Ok(Some(AggregateCall {
+            Ok(TableCall::Field(AggregateCall {
                 function,
                 field: field.clone(),
                 with_time: false,
