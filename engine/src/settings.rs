@@ -44,6 +44,9 @@ pub const MERGE_JOIN_FIRST: &str = "full_sorting_merge,hash";
 /// Functions skip the nulls of a block in which at least this share of the rows is null. ClickHouse's default is 1.
 pub const SKIP_NULLS_FROM_SHARE: &str = "short_circuit_function_evaluation_for_nulls_threshold";
 
+/// With this setting, a block stores the values that a join repeats only once, and an `ASOF JOIN` misreads a nullable time there.
+pub const REPEATS_LAZILY: &str = "enable_lazy_columns_replication";
+
 /// Adds a condition to each use of a table.
 pub const TABLE_FILTERS: &str = "additional_table_filters";
 

@@ -33,8 +33,9 @@ pub(super) fn equal_tags(
 
 /// Returns true if an `ASOF` join at or beneath `step` gets rows that an earlier join may have repeated.
 ///
-/// ClickHouse misreads a nullable time in a block that stores its repeated values only once. Whether a block does that
-/// depends on its share of repeats, so a narrower read could turn a right answer into a wrong one.
+/// ClickHouse misreads a nullable time in a block that stores its repeated values only once, which a statement can allow
+/// with [`REPEATS_LAZILY`](crate::settings::REPEATS_LAZILY). Whether a block does that depends on its share of repeats, so a
+/// narrower read could turn a right answer into a wrong one.
 pub(super) fn has_asof_join_of_repeated_rows(step: &Json) -> bool {
     let children = list(step, "Plans");
     if text(step, "Strictness") == "ASOF" {

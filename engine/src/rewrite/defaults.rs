@@ -3,9 +3,10 @@
 use super::casts::Cast;
 use super::corrections::{Correction, Corrections, Rule};
 use super::outline::{Clause, Outline, Select};
+use crate::error::has_asof_join;
 use crate::settings::{
     CAST_KEEPS_NULL, CLICKHOUSE_DEFAULTS, MOVE_IF_INTO_AGGREGATE, NULL_FOR_EMPTY,
-    NULL_KEYS_OF_TOTALS, USE_SUBCOLUMNS,
+    NULL_KEYS_OF_TOTALS, REPEATS_LAZILY, USE_SUBCOLUMNS,
 };
 use crate::statement::{Assignment, Statement};
 
@@ -33,6 +34,9 @@ pub fn implied_settings(statement: &Statement<'_>, dropped: &Corrections) -> Vec
         }
     } else {
         implied.extend(CLICKHOUSE_DEFAULTS);
+    }
+    if has_asof_join(statement.body) {
+        implied.push((REPEATS_LAZILY, "0"));
     }
 
     let is_set = |name: &str| {

@@ -52,6 +52,27 @@ fn asof_join_without_an_equality_finds_the_nearest_time_in_each_direction() {
 }
 
 #[test]
+fn asof_join_finds_the_nearest_nullable_time_among_rows_that_another_join_has_repeated() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    let lines: String = (0..2000)
+        .step_by(10)
+        .map(|time| format!("a,h=x n={0}i {0}\nb,h=x n={time}i {time}\n", time + 5))
+        .collect();
+    sql.write(&lines);
+
+    for repetition in [
+        "SELECT toNullable(time) AS time, h, n FROM b ARRAY JOIN [1, 2, 3] AS x",
+        "SELECT b.time AS time, b.h AS h, b.n AS n FROM a LEFT JOIN b ON a.h = b.h",
+    ] {
+        let statement = format!(
+            "SELECT countIf(a.n - r.n = 5) FROM a ASOF JOIN ({repetition}) AS r ON a.h = r.h AND a.time >= r.time"
+        );
+        assert_eq!(sql.rows(&statement), json!([[200]]), "{statement}");
+    }
+}
+
+#[test]
 fn asof_join_without_an_equality_works_beside_other_joins_or_names_a_key_with_which_it_does() {
     let sandbox = Sandbox::new();
     let (_node, sql) = start_with_database(&sandbox);
