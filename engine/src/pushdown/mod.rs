@@ -302,6 +302,7 @@ impl Planner<'_> {
         let narrows = !self.all_rows
             && !volatility::calls_volatile_function(&text)
             && !constant::has_name_like_constant(&text, self.parameters);
+        let clock = ClockUse::from_query(&text);
         let planned =
             subquery::hide_scalars(self, query, narrows).and_then(|(query, mut scans)| {
                 let plan = self.explain(&query)?;
@@ -314,13 +315,15 @@ impl Planner<'_> {
                 let columns = plan.result_columns();
                 scans.result = columns.map(|(a, b)| (a.into(), b.into())).collect();
 
-                if narrows && (scans.reads.len() > 1 || !scans.joins.is_empty()) {
+                // With an irregular clock, a source would be fetched without its conditions, and then read again with them.
+                let may_depend = scans.reads.len() > 1 || !scans.joins.is_empty();
+                if narrows && may_depend && !clock.is_irregular {
                     scans.dependencies = find_dependencies(&scans.plans, self.tables, &text);
                 }
                 Some(scans)
             });
         ScanPlan {
-            clock: ClockUse::from_query(&text),
+            clock,
             copies: self.copies.clone(),
             ..planned.unwrap_or_default()
         }

@@ -25,6 +25,8 @@ const POINTS_PER_CELL_MIN: u64 = 5;
 const UNTAGGED_POINTS_PER_SERIES_BUCKET_MIN: u64 = 2;
 /// Sending fewer rows takes less time than planning for the first and last times of their cells.
 const ROWS_FOR_TIMES_MIN: u64 = 100_000;
+/// Finding those times for one series in one time bucket costs about as much as sending twenty rows.
+const POINTS_PER_SERIES_BUCKET_FOR_TIMES_MIN: u64 = 32;
 
 /// Gives up the aggregations whose cells rely on a time zone or need their times, if the cells would have few points. It
 /// also gives up those in whose zone a day begins within an hour.
@@ -45,9 +47,7 @@ pub(super) fn check_zones(plan: &mut ScanPlan, planner: &Planner<'_>) {
         let is_dense = |estimate: RowEstimate| are_cells_cheaper(estimate, !tags.is_empty());
         let are_rows_cheaper = |aggregation: &Aggregation| {
             if aggregation.has_call_of_time() && !planner.ignores_costs {
-                !estimate(aggregation).is_some_and(|estimate| {
-                    estimate.rows >= ROWS_FOR_TIMES_MIN && is_dense(estimate)
-                })
+                !estimate(aggregation).is_some_and(are_cells_with_times_cheaper)
             } else {
                 !aggregation.cells.zones.is_empty() && !estimate(aggregation).is_some_and(is_dense)
             }
@@ -66,6 +66,13 @@ pub(super) fn check_zones(plan: &mut ScanPlan, planner: &Planner<'_>) {
     {
         aggregation.take_if(|aggregation| !aggregation.cells.zones.is_subset(&zones));
     }
+}
+
+fn are_cells_with_times_cheaper(estimate: RowEstimate) -> bool {
+    // Without time buckets, the node counts only the series.
+    let series_buckets = estimate.series_buckets.max(estimate.series);
+    estimate.rows >= ROWS_FOR_TIMES_MIN
+        && estimate.rows / POINTS_PER_SERIES_BUCKET_FOR_TIMES_MIN >= series_buckets
 }
 
 fn are_cells_cheaper(estimate: RowEstimate, has_tags: bool) -> bool {

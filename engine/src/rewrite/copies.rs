@@ -3,15 +3,19 @@
 //! This only proposes a text. Its plan decides whether it runs; see [`crate::pushdown::ScanPlan::with_copies`].
 
 use sql_protocol::Table;
-use sql_syntax::quote_identifier;
+use sql_syntax::{quote_identifier, tokenize};
 
 use super::edits::Edits;
 use super::outline::Outline;
 use super::sources::{Source, query_bracket, sources};
 use crate::schema::{INTERNAL_DATABASE, view_name};
+use crate::statement::is_name;
 
 /// Further reads share a stream, since each copy repeats the columns of its table.
 const COPIES_MAX: usize = 16;
+
+/// These virtual columns would show the name of a copy. A parameter of the type `Identifier` could name them.
+const REVEALING_NAMES: [&str; 3] = ["_table", "_database", "Identifier"];
 
 /// A table with the columns and rows of another one.
 pub struct TableCopy {
@@ -29,6 +33,13 @@ pub fn name_copies<'t>(
     tables: impl Iterator<Item = &'t Table>,
     mut ids: impl Iterator<Item = u32>,
 ) -> Option<(String, Vec<TableCopy>)> {
+    let may_reveal_copy = tokenize(query)
+        .filter(is_name)
+        .any(|token| REVEALING_NAMES.iter().any(|name| token.value() == *name));
+    if may_reveal_copy {
+        return None;
+    }
+
     let outline = &Outline::new(query);
     let mut all_sources: Vec<Source<'_>> = outline
         .selects

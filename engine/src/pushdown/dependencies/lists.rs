@@ -7,16 +7,32 @@ use sql_syntax::{Token, TokenKind, tokenize};
 use crate::pushdown::constant::parse_string;
 use crate::statement::{is_any_keyword, is_name};
 
+/// A plan describes the rows of these table functions and subqueries just as those of a list. A parameter of the type
+/// `Identifier` could name any of them.
+const LOOK_ALIKES: [&str; 6] = [
+    "format",
+    "explain",
+    "viewexplain",
+    "describe",
+    "show",
+    "identifier",
+];
+
 /// The strings in all of a query's lists. Returns `None` unless each list has the form `(VALUES (…), …)`, with only
-/// literals.
+/// literals, and nothing else can pass for a list.
 pub(super) fn listed_strings(query: &str) -> Option<BTreeSet<String>> {
     let tokens: Vec<_> = tokenize(query).collect();
     let mut strings = BTreeSet::new();
     for (index, token) in tokens.iter().enumerate() {
-        // ClickHouse turns a list into a call of `SQLStandardValues`, which a user may write too.
         let name = token.value().to_ascii_lowercase();
+        let is_short_describe = name == "desc" && tokens[..index].last()?.is_symbol('(');
+        if is_name(token) && (is_short_describe || LOOK_ALIKES.contains(&name.as_str())) {
+            return None;
+        }
+
+        // ClickHouse turns a list into a call of `SQLStandardValues`, which a user may write too.
         if is_name(token) && matches!(name.as_str(), "values" | "sqlstandardvalues") {
-            if !tokens[..index].last()?.is_symbol('(') {
+            if !tokens[..index].last()?.is_symbol('(') || !tokens.get(index + 1)?.is_symbol('(') {
                 return None;
             }
             strings.extend(read_list(&tokens[index + 1..])?);
@@ -68,6 +84,8 @@ mod tests {
             ("(VALUES ('c1 String'), (1))", None),
             ("(VALUES ('a')), SQLStandardValues(lower('B'))", None),
             ("(VALUES ('a')), values('c1 String', 1)", None),
+            ("(VALUES ('a')), format(CSV, 'b')", None),
+            ("(VALUES ('a')), (EXPLAIN SELECT 1)", None),
         ] {
             let strings = listed_strings(&format!("SELECT * FROM {source}"));
             let expected = expected.map(|list| list.into_iter().map(String::from).collect());

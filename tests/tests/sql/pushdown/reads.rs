@@ -78,6 +78,8 @@ fn copies_of_a_table_show_in_no_name_list_or_error() {
         "SELECT host IN (SELECT host FROM alarm WHERE level = 1) FROM alarm",
         "SELECT db.alarm.level FROM db.alarm UNION ALL SELECT db.alarm.level FROM db.alarm WHERE host = 'h7'",
         "SELECT * FROM alarm, alarm AS other WHERE other.host = 'h7'",
+        "SELECT _table, level FROM alarm WHERE host = 'h7' UNION ALL SELECT _table, level FROM alarm",
+        "SELECT `_database`, level FROM alarm WHERE host = 'h7' UNION ALL SELECT `_database`, level FROM alarm",
         &format!("{alarms} UNION ALL SELECT toInt64(count()) FROM system.tables"),
     ] {
         count_read_rows(&sql, statement);
@@ -126,6 +128,8 @@ const INDEPENDENT_READS: &[&str] = &[
     "SELECT sum(v) FROM (SELECT host, v, host IN (SELECT host FROM alarm) AS f FROM cpu ORDER BY v + n, host LIMIT 50) WHERE f",
     "WITH c AS (SELECT * FROM cpu) SELECT sum(v) FROM c JOIN alarm USING (host) UNION ALL SELECT sum(v) FROM c",
     "SELECT sum(v + 1) AS total FROM cpu WHERE n = EXISTS (SELECT level + 5 FROM alarm WHERE level = 2)",
+    "SELECT sum(v + 1) AS total FROM cpu JOIN format(Values, '(''h1''),(''h2'')') AS l ON host = l.c1",
+    "SELECT sum(v + 1) AS total FROM cpu JOIN format(CSV, 'h1') AS l ON host = l.c1, (VALUES ('x', 'y')) AS k(a, b)",
     // ClickHouse's answer to such a join can depend on the blocks in which it gets its rows.
     "SELECT b.time FROM alarm AS a ASOF JOIN (SELECT host, cpu.time AS time FROM cpu JOIN alarm USING (host)) AS b USING (host, time)",
     "SELECT sum(v) FROM cpu JOIN (SELECT time + INTERVAL 1 MINUTE AS time FROM alarm) AS a USING (time)",
@@ -236,4 +240,24 @@ fn source_that_turns_out_to_be_large_is_read_only_once() {
         count_read_rows(&sql, &join.replace("> 2", "= 2")),
         1000 + 1002
     );
+}
+
+#[test]
+fn count_beside_the_last_time_takes_aggregates_only_if_each_series_has_many_points() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+
+    for (table, series_count, way) in [("short", 25_000, "rows"), ("long", 100, "aggregates")] {
+        let lines: String = (0..100_000)
+            .map(|index| format!("{table},id={} v=1 {index}\n", index % series_count))
+            .collect();
+        sql.write(&lines);
+
+        let reply = sql.send(&format!("SELECT count(), max(time) FROM {table}"));
+        assert_eq!(
+            reply.header("x-grafana-meta-add-hyperbytedb-pushdown"),
+            way,
+            "{table}"
+        );
+    }
 }
