@@ -43,9 +43,10 @@ const START_SERVERS: &str = r#"
 /// Each subcommand that connects, with the rest of a command line that succeeds only if the node has accepted it.
 /// Only `shadow status` and `shadow unsubscribe` ask nobody but InfluxDB. `migrate plan` goes on after a refusal, with a note.
 #[rustfmt::skip]
-const SUBCOMMANDS: [(&str, &str); 31] = [
+const SUBCOMMANDS: [(&str, &str); 32] = [
     ("login", "--url https://localhost:8086 --ca ca.pem --user admin --password-file <(echo secret)"),
     ("health", ""),
+    ("clients", ""),
     ("query", "'CREATE DATABASE d'"),
     ("write", "--db d points"),
     ("import", "--db d points"),
