@@ -19,13 +19,14 @@
 
 use http_common::origins::{AllowedOrigins, PageOrigin, Site};
 use hyper::header::{ACCEPT, ACCEPT_LANGUAGE, AsHeaderName, CONNECTION, HOST, ORIGIN};
-use hyper::header::{FORWARDED, REFERER, USER_AGENT};
+use hyper::header::{FORWARDED, HeaderName, REFERER, USER_AGENT};
 use hyper::{HeaderMap, Method, Request};
 use url::Host;
 
 /// A header that the web console sends. It proves that the request is same-origin, even if a proxy has replaced `Host`.
 pub const CONSOLE_HEADER: &str = "x-hyperbytedb-console";
-const FETCH_SITE: &str = "sec-fetch-site";
+/// Parsed once, because every request looks it up.
+const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const FETCH_MODE: &str = "sec-fetch-mode";
 const FORWARDED_FOR: &str = "x-forwarded-for";
 const FORWARDED_HOST: &str = "x-forwarded-host";
