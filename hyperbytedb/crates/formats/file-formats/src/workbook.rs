@@ -1,6 +1,6 @@
 //! Converts a sheet of an Excel workbook (`.xlsx`) to CSV, so that all options and checks of CSV apply to it.
 //!
-//! Any writer can upload a workbook to a node, and a few kilobytes of it can describe gigabytes. So [`package`] measures
+//! Any writer can upload a workbook to a node, and a few kilobytes of it can describe gigabytes. So `package` measures
 //! all that `calamine` would keep in memory before that sees the file, and the cells are read one by one.
 
 mod cell;
