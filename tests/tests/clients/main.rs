@@ -17,7 +17,6 @@ mod influxdb_python;
 mod iobroker;
 mod k6;
 mod kapacitor;
-mod misconfigured;
 mod node_influx;
 mod node_red;
 mod prometheus;
