@@ -107,12 +107,14 @@ pub enum CsvError {
     )]
     TimesInHeader { line: u64, example: String },
     #[error(
-        "column {date:?} has only dates, and their times of day seem to be in another column; use {choices}. If those are values instead, use {as_values}"
+        "column {date:?} has only dates, and their times of day seem to be in another column; use {choices}{}",
+        as_values.as_ref().map(|options| format!(". If those are values instead, use {options}")).unwrap_or_default()
     )]
     SplitTime {
         date: String,
         choices: String,
-        as_values: String,
+        /// The options that make the times of day a field, if there are any.
+        as_values: Option<String>,
     },
     #[error(
         "column {column:?} has times of day, such as {cell}; use --tags '' to store it as a field{}",

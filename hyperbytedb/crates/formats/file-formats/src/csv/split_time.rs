@@ -177,6 +177,19 @@ impl SplitTime {
             };
         }
 
+        Decision::Refuse(CsvError::SplitTime {
+            date: self.date.clone(),
+            choices: list_choices(clocks),
+            as_values: self.options_for_values(clocks),
+        })
+    }
+
+    fn options_for_values(&self, clocks: &[&ClockColumn]) -> Option<String> {
+        // No field can have this name.
+        if clocks.iter().any(|clock| clock.name == "time") {
+            return None;
+        }
+
         let types: Vec<String> = clocks
             .iter()
             .map(|clock| format!("{}=string", clock.name))
@@ -185,11 +198,7 @@ impl SplitTime {
         if !self.is_date_the_time {
             as_values = format!("--time {} {as_values}", shell_quote_list(&[&self.date]));
         }
-        Decision::Refuse(CsvError::SplitTime {
-            date: self.date.clone(),
-            choices: list_choices(clocks),
-            as_values,
-        })
+        Some(as_values)
     }
 }
 

@@ -254,7 +254,7 @@ pub(super) fn time_from_values(columns: &[CsvColumn], rows: &[Vec<String>]) -> V
     // A time of day beside unique dates may be a value, such as the time of sunrise.
     let has_repeated_dates = count_distinct(rows, &[date]) < rows.len();
     let time_of_day = fields().find(|index| {
-        (has_repeated_dates || has_clock_name(&columns[*index]))
+        (has_repeated_dates || has_time_word(&columns[*index]))
             && is_mostly(rows, *index, is_time_of_day)
     });
     std::iter::once(date).chain(time_of_day).collect()

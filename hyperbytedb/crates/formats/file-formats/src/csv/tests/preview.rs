@@ -79,6 +79,12 @@ fn row_of_units_is_not_taken_for_the_header() {
 }
 
 #[test]
+fn time_of_day_beside_unique_dates_is_suggested_if_its_name_has_a_word_for_time() {
+    let text = "Date,Reading time,kWh\n2026-01-30,07:30,1\n2026-01-31,18:45,2\n";
+    assert_eq!(with_suggestions(text).time, ["Date", "Reading time"]);
+}
+
+#[test]
 fn numeric_id_is_suggested_as_tag_if_times_repeat() {
     let text = "time,v,id\n2026-01-30,5,1\n2026-01-30,6,2\n2026-01-31,7,1\n2026-01-31,8,2\n";
     assert_eq!(with_suggestions(text).tags, Some(vec!["id".to_string()]));

@@ -136,6 +136,19 @@ fn time_of_day_that_may_be_a_value_is_refused_with_both_options() {
 }
 
 #[test]
+fn refusal_does_not_advise_a_field_that_would_be_named_time() {
+    let text = "date,time,v\n2026-01-31,12:00,1\n2026-01-31,13:00,2\n";
+
+    let message = assert_rejected(text, &options("time date"), "use --time 'date,time'");
+
+    assert!(!message.contains("--types"), "{message}");
+    assert_eq!(
+        import_lines(text, &options("time date+time")),
+        hourly_lines()
+    );
+}
+
+#[test]
 fn header_of_times_is_named_but_a_missing_header_is_not_taken_for_one() {
     let transposed = "id,2026-01-31T12:00:00Z,2026-01-31T13:00:00Z\ngrid,1.5,0.5\n";
     assert_rejected(
