@@ -4,6 +4,7 @@
 //! all that `calamine` would keep in memory before that sees the file, and the cells are read one by one.
 
 mod cell;
+mod clocks;
 mod formulas;
 mod limits;
 mod merged;
@@ -104,7 +105,7 @@ pub fn convert_sheet(
     let name = choose_sheet(&mut workbook, sheet)?;
 
     let formula_note = if features.has_formulas {
-        formulas::check(&mut workbook, &name, features.asks_for_calculation)?
+        formulas::check(&mut workbook, &name, features.calculation)?
     } else {
         None
     };

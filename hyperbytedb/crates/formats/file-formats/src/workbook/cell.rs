@@ -1,21 +1,18 @@
 //! Writes the value of a cell in the notation that [`crate::csv::SheetShape`] describes.
 
-use calamine::{DataRef, ExcelDateTime, Style};
+use calamine::{DataRef, ExcelDateTime};
 use chrono::{DateTime, NaiveTime, Timelike};
 
 use crate::csv::ERROR_CELL;
 
-const DAY_MS: i64 = 86_400_000;
+pub(super) const DAY_MS: i64 = 86_400_000;
 /// The serial numbers of 1970-01-01 in the two systems of dates.
-const EPOCH_FROM_1900: i64 = 25_569;
-const EPOCH_FROM_1904: i64 = 24_107;
+pub(super) const EPOCH_FROM_1900: i64 = 25_569;
+pub(super) const EPOCH_FROM_1904: i64 = 24_107;
 /// The serial number of 1900-02-29, which did not exist.
 const FALSE_LEAP_DAY: i64 = 60;
 /// That of the year 10000, which a spreadsheet cannot show.
 const MAX_SERIAL: f64 = 2_958_466.0;
-
-/// The built-in formats of East Asia for a time of day, whose codes a workbook does not state.
-const EAST_ASIAN_CLOCK_FORMATS: [u32; 2] = [32, 33];
 
 /// Counts the cells that a message is about.
 #[derive(Default)]
@@ -50,51 +47,6 @@ impl CellCount {
     }
 }
 
-/// Returns true if a style shows a time of day, but no date.
-pub(super) fn shows_only_clock(style: &Style) -> bool {
-    let Some(format) = &style.number_format else {
-        return false;
-    };
-    if format
-        .format_id
-        .is_some_and(|id| EAST_ASIAN_CLOCK_FORMATS.contains(&id))
-    {
-        return true;
-    }
-
-    let mut has_clock = false;
-    let mut symbols = format.format_code.chars();
-    while let Some(symbol) = symbols.next() {
-        match symbol.to_ascii_lowercase() {
-            '"' => _ = symbols.find(|symbol| *symbol == '"'),
-            '[' => _ = symbols.find(|symbol| *symbol == ']'),
-            '\\' | '_' | '*' => _ = symbols.next(),
-            ';' => break,
-            'h' | 's' => has_clock = true,
-            'd' | 'y' | 'e' | 'g' | 'b' => return false,
-            _ => {}
-        }
-    }
-    has_clock
-}
-
-/// The time of day that a cell shows, if its number has run past midnight, as in a column filled with `=B2+1/24`. From
-/// 1970 on, the number is a whole date instead, and a duration shows all its hours.
-pub(super) fn format_overrun_clock(value: &DataRef<'_>, counts_from_1904: bool) -> Option<String> {
-    let DataRef::DateTime(time) = value else {
-        return None;
-    };
-    let epoch = if counts_from_1904 {
-        EPOCH_FROM_1904
-    } else {
-        EPOCH_FROM_1900
-    };
-
-    let serial_ms = (time.as_f64() * DAY_MS as f64).round() as i64;
-    let has_overrun = !time.is_duration() && (DAY_MS..epoch * DAY_MS).contains(&serial_ms);
-    has_overrun.then(|| quote(&format_duration(serial_ms % DAY_MS)))
-}
-
 pub(super) fn is_error(value: &DataRef<'_>) -> bool {
     match value {
         DataRef::Error(_) => true,
@@ -126,7 +78,7 @@ pub(super) fn format_cell(value: &DataRef<'_>, counts_from_1904: bool) -> String
 }
 
 /// Like a cell of CSV without quotes, a text loses the spaces around it.
-fn quote(text: &str) -> String {
+pub(super) fn quote(text: &str) -> String {
     let escaped = text
         .trim()
         .replace('"', "\"\"")
@@ -163,7 +115,7 @@ fn format_time(time: &ExcelDateTime, counts_from_1904: bool) -> Option<String> {
     Some(format!("{} {}", local.date(), format_duration(time_ms)))
 }
 
-fn format_duration(length_ms: i64) -> String {
+pub(super) fn format_duration(length_ms: i64) -> String {
     let sign = if length_ms < 0 { "-" } else { "" };
     let seconds = length_ms.abs() / 1000;
     let whole = format!(

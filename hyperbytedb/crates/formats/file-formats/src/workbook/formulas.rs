@@ -3,13 +3,14 @@
 use calamine::DataRef;
 
 use super::cell::CellCount;
+use super::package::Calculation;
 use super::{RECALCULATE, Workbook, WorkbookError};
 
-/// Returns a note if formulas have no result. Fails if their results are mere placeholders.
+/// Returns a note if formulas have no result, or may have a placeholder for one. Fails if they surely have.
 pub(super) fn check(
     workbook: &mut Workbook,
     sheet: &str,
-    asks_for_calculation: bool,
+    calculation: Calculation,
 ) -> Result<Option<String>, WorkbookError> {
     let mut without_result = CellCount::default();
     let mut zeros = CellCount::default();
@@ -27,12 +28,30 @@ pub(super) fn check(
     }
 
     if let Some(example) = zeros.first_name()
-        && asks_for_calculation
+        && calculation == Calculation::OnLoad
         && !has_other_result
     {
         return Err(WorkbookError::Uncalculated(example));
     }
-    Ok(without_result.describe().map(|cells| {
-        format!("a formula without a stored result counts as missing ({cells}); to get the results, {RECALCULATE}")
+
+    let may_have_placeholders = match calculation {
+        Calculation::OnChange => false,
+        Calculation::OnLoad => true,
+        Calculation::Manual => !has_other_result,
+    };
+    let placeholders = zeros
+        .describe()
+        .filter(|_| may_have_placeholders)
+        .map(|cells| format!("a formula that holds 0 may never have been calculated ({cells})"));
+    let missing = without_result
+        .describe()
+        .map(|cells| format!("a formula without a stored result counts as missing ({cells})"));
+
+    let findings: Vec<String> = missing.into_iter().chain(placeholders).collect();
+    Ok((!findings.is_empty()).then(|| {
+        format!(
+            "{}; to get the results, {RECALCULATE}",
+            findings.join(", and ")
+        )
     }))
 }

@@ -1,7 +1,7 @@
 //! Gives each row of a merged range the value that only the range's first cell holds.
 //!
-//! Titles and headers are merged too, and must not be repeated. So a range is filled only from a row of data, and only
-//! into rows of data, which are those with a number or a time.
+//! Titles and headers are merged too, and must not be repeated. So a range is filled only into rows of data, which are
+//! those with a number or a time.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +16,16 @@ pub(super) type Row = Vec<(u32, String)>;
 pub(super) struct MergedCells {
     /// Those that span several rows, sorted by their first cell.
     ranges: Vec<Dimensions>,
-    /// For each column in which a range has begun, its last row and its value.
-    open: BTreeMap<u32, (u32, String)>,
+    /// The ranges that have begun, by their columns.
+    open: BTreeMap<u32, OpenRange>,
     filled: CellCount,
+}
+
+struct OpenRange {
+    last_row: u32,
+    text: String,
+    /// Kept, because a long text would otherwise be examined again for each row, and no limit counts that.
+    is_data: bool,
 }
 
 impl MergedCells {
@@ -34,32 +41,37 @@ impl MergedCells {
 
     /// Adds the values of the ranges that cover a row. The rows must come in order.
     pub(super) fn fill(&mut self, row: u32, cells: &mut Row) {
-        self.open.retain(|_, (last_row, _)| *last_row >= row);
+        self.open.retain(|_, range| range.last_row >= row);
+        if !self.open.is_empty() && self.is_row_of_data(cells) {
+            self.add_open_values(row, cells);
+        }
+
         let start = self.ranges.partition_point(|range| range.start.0 < row);
         let end = self.ranges.partition_point(|range| range.start.0 <= row);
-        if self.open.is_empty() && start == end {
-            return;
-        }
-
-        let own_texts = cells.iter().map(|(_, text)| text);
-        let mut texts = own_texts.chain(self.open.values().map(|(_, text)| text));
-        if !texts.any(|text| is_number_or_time(text.trim_matches('"'))) {
-            return;
-        }
-
-        for (column, (_, text)) in &self.open {
-            if let Err(index) = find(cells, *column) {
-                cells.insert(index, (*column, text.clone()));
-                self.filled.add((row, *column));
-            }
-        }
         for range in &self.ranges[start..end] {
-            if let Ok(index) = find(cells, range.start.1) {
-                self.open
-                    .entry(range.start.1)
-                    .or_insert_with(|| (range.end.0, cells[index].1.clone()));
+            if let Some(text) = find(cells, range.start.1) {
+                self.open.entry(range.start.1).or_insert_with(|| OpenRange {
+                    last_row: range.end.0,
+                    text: text.to_string(),
+                    is_data: is_data(text),
+                });
             }
         }
+    }
+
+    fn is_row_of_data(&self, cells: &Row) -> bool {
+        self.open.values().any(|range| range.is_data) || cells.iter().any(|(_, text)| is_data(text))
+    }
+
+    fn add_open_values(&mut self, row: u32, cells: &mut Row) {
+        let own_count = cells.len();
+        for (&column, range) in &self.open {
+            if find(&cells[..own_count], column).is_none() {
+                cells.push((column, range.text.clone()));
+                self.filled.add((row, column));
+            }
+        }
+        cells.sort_by_key(|(column, _)| *column);
     }
 
     pub(super) fn note(&self) -> Option<String> {
@@ -70,6 +82,13 @@ impl MergedCells {
     }
 }
 
-fn find(cells: &Row, column: u32) -> Result<usize, usize> {
-    cells.binary_search_by_key(&column, |(column, _)| *column)
+fn is_data(text: &str) -> bool {
+    is_number_or_time(text.trim_matches('"'))
+}
+
+fn find(cells: &[(u32, String)], column: u32) -> Option<&str> {
+    let index = cells
+        .binary_search_by_key(&column, |(column, _)| *column)
+        .ok()?;
+    Some(&cells[index].1)
 }

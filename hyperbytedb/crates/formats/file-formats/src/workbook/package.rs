@@ -29,8 +29,9 @@ const MAX_DEPTH: usize = 64;
 const STRING_OVERHEAD: u64 = 24;
 const DEFINITION_OVERHEAD: u64 = 512;
 const MERGED_RANGE_BYTES: u64 = 48;
-/// A sheet is read to see whether it has data, for its formulas, for its merged cells, and to convert it.
-const MAX_READS_OF_PART: u32 = 8;
+/// A sheet is read to see whether it has data, for its formulas, its merged cells and its clocks, and to convert it. Each
+/// read seeks it up to twice.
+const MAX_SEEKS_OF_PART: u32 = 2 * 5;
 const COPY_BUFFER_BYTES: usize = 64 << 10;
 
 /// The root elements of the parts that the cells need. Images, charts, the theme and the like are left out.
@@ -55,8 +56,17 @@ pub(super) struct CheckedPackage {
 pub(super) struct Features {
     pub(super) has_formulas: bool,
     pub(super) has_merged_cells: bool,
+    pub(super) calculation: Calculation,
+}
+
+/// When a spreadsheet calculates the workbook's formulas.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Calculation {
+    #[default]
+    OnChange,
     /// Programs that write formulas without calculating them leave that to the spreadsheet.
-    pub(super) asks_for_calculation: bool,
+    OnLoad,
+    Manual,
 }
 
 impl Features {
@@ -64,15 +74,22 @@ impl Features {
         match name {
             "f" => self.has_formulas = true,
             "mergeCell" => self.has_merged_cells = true,
-            "calcPr" => {
-                self.asks_for_calculation |= matches!(
-                    tag.try_get_attribute("fullCalcOnLoad"),
-                    Ok(Some(flag)) if flag.value == "1" || flag.value == "true"
-                );
+            "calcPr" if has_attribute(tag, "fullCalcOnLoad", &["1", "true"]) => {
+                self.calculation = Calculation::OnLoad;
+            }
+            "calcPr" if has_attribute(tag, "calcMode", &["manual"]) => {
+                self.calculation = Calculation::Manual;
             }
             _ => {}
         }
     }
+}
+
+fn has_attribute(tag: &BytesStart<'_>, name: &str, values: &[&str]) -> bool {
+    matches!(
+        tag.try_get_attribute(name),
+        Ok(Some(attribute)) if values.iter().any(|value| attribute.value == *value)
+    )
 }
 
 impl Read for CheckedPackage {
@@ -87,7 +104,7 @@ impl Seek for CheckedPackage {
         if let SeekFrom::Start(offset @ 1..) = position {
             let count = self.seek_counts.entry(offset).or_default();
             *count += 1;
-            if *count > MAX_READS_OF_PART {
+            if *count > MAX_SEEKS_OF_PART {
                 return Err(io::Error::other("several sheets share their cells"));
             }
         }

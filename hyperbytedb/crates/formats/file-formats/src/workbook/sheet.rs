@@ -4,7 +4,8 @@ use std::io::Write;
 
 use calamine::DataRef;
 
-use super::cell::{CellCount, format_cell, format_overrun_clock, is_error, shows_only_clock};
+use super::cell::{format_cell, is_error};
+use super::clocks::Clocks;
 use super::limits::{MAX_COLUMNS, MAX_ROWS};
 use super::merged::{MergedCells, Row};
 use super::{Excess, Workbook, WorkbookError, WorkbookLimits, is_blank};
@@ -42,10 +43,9 @@ pub(super) fn write_csv(
     };
     let mut error_count = 0_u64;
     let mut first_error = None;
-    let mut overrun_clocks = CellCount::default();
+    let mut clocks = Clocks::find(workbook, name)?;
 
     let mut cells = workbook.worksheet_cells_reader(name)?;
-    let clock_styles: Vec<bool> = cells.styles().iter().map(shows_only_clock).collect();
     while let Some((cell, style)) = cells.next_cell_with_style_id()? {
         let value = cell.get_value();
         if is_blank(value) {
@@ -53,14 +53,10 @@ pub(super) fn write_csv(
         }
 
         let (row, column) = cell.get_position();
-        if clock_styles.get(style) == Some(&true)
-            && let Some(clock) = format_overrun_clock(value, counts_from_1904)
-        {
-            overrun_clocks.add((row, column));
-            writer.add(row, column, clock)?;
-        } else {
-            writer.add(row, column, format_cell(value, counts_from_1904))?;
-        }
+        let text = clocks
+            .format((row, column), value, style)
+            .unwrap_or_else(|| format_cell(value, counts_from_1904));
+        writer.add(row, column, text)?;
         if is_error(value) {
             error_count += 1;
             first_error.get_or_insert_with(|| describe_error(value, row));
@@ -74,19 +70,16 @@ pub(super) fn write_csv(
         1 => format!("1 cell has an error, {example}, and counts as missing"),
         count => format!("{count} cells have an error, such as {example}, and count as missing"),
     });
-    let clock_note = overrun_clocks.describe().map(|cells| {
-        format!(
-            "a time of day of 24 hours or more counts as the time that its cell shows ({cells}); if 24:00 or a duration \
-             is meant, give the cells the format [h]:mm"
-        )
-    });
-    let notes = [error_note, clock_note, writer.merged.note()];
+    let notes = error_note
+        .into_iter()
+        .chain(clocks.notes())
+        .chain(writer.merged.note());
 
     Ok(ConvertedSheet {
         shape: SheetShape {
             columns: writer.columns as usize,
         },
-        notes: notes.into_iter().flatten().collect(),
+        notes: notes.collect(),
         formula_note: None,
     })
 }

@@ -366,8 +366,27 @@ fn merged_date_and_tag_go_to_all_their_rows_but_a_merged_title_or_header_is_not_
 }
 
 #[test]
+fn merged_tag_that_begins_beside_a_subheading_goes_to_its_rows_of_data() {
+    let book = Book {
+        merged: vec!["A2:A3"],
+        ..Book::with_rows(&[
+            ["room", "time", "v"].map(text).to_vec(),
+            ["hall", "January"].map(text).to_vec(),
+            vec!["<c/>".to_string(), number(1, DAY + 0.5), number(0, 1.0)],
+        ])
+    };
+    let options = CsvOptions {
+        tags: Some(vec!["room".to_string()]),
+        ..CsvOptions::default()
+    };
+
+    assert_eq!(import(&book, options), format!("m,room=hall v=1 {NOON}\n"));
+}
+
+#[test]
 fn formulas_without_a_result_are_reported_and_those_with_only_placeholders_are_refused() {
     const CALCULATE: &str = r#"<calcPr fullCalcOnLoad="1"/>"#;
+    const MANUAL: &str = r#"<calcPr calcMode="manual"/>"#;
     let formula_note = |properties: &str, results: [&str; 2]| {
         let formulas = results.map(|result| format!("<c><f>A1*2</f>{result}</c>"));
         let book = Book {
@@ -385,23 +404,70 @@ fn formulas_without_a_result_are_reported_and_those_with_only_placeholders_are_r
 
     assert_eq!(formula_note("", ["<v>0</v>"; 2]).unwrap(), None);
     assert_eq!(
-        formula_note(CALCULATE, ["<v>0</v>", "<v>2</v>"]).unwrap(),
+        formula_note(MANUAL, ["<v>0</v>", "<v>2</v>"]).unwrap(),
         None
     );
+
+    for (properties, second) in [(CALCULATE, "<v>2</v>"), (MANUAL, "<v>0</v>")] {
+        let note = formula_note(properties, ["<v>0</v>", second]).unwrap();
+        assert!(
+            note.is_some_and(|note| note.contains("holds 0") && note.contains("B1")),
+            "{properties}"
+        );
+    }
 }
 
 #[test]
 fn time_of_day_past_midnight_gives_what_it_shows_but_a_duration_or_a_whole_date_keeps_its_value() {
     let cells = [(2, 1.0), (2, 2.25), (3, 1.25), (2, DAY + 0.5), (1, 61.5)];
-    let book = Book::with_rows(&[cells.map(|(style, serial)| number(style, serial)).to_vec()]);
+    let book = Book::with_rows(&cells.map(|(style, serial)| vec![number(style, serial)]));
 
     let (csv, sheet) = convert(&book.pack(), None).unwrap();
 
     assert_eq!(
         String::from_utf8(csv).unwrap().replace('"', ""),
-        "00:00:00,06:00:00,30:00:00,2026-01-31 12:00:00,1900-03-01 12:00:00\n"
+        "00:00:00\n06:00:00\n30:00:00\n2026-01-31 12:00:00\n1900-03-01 12:00:00\n"
     );
     assert!(sheet.notes[0].contains("2 cells, such as A1"), "{sheet:?}");
+}
+
+#[test]
+fn whole_day_in_a_column_that_never_runs_past_it_is_the_end_of_its_date() {
+    let book = Book::with_rows(&[
+        ["Date", "Time", "v"].map(text).to_vec(),
+        vec![number(1, DAY), number(2, 0.5), number(0, 1.0)],
+        vec![number(1, DAY), number(2, 1.0), number(0, 2.0)],
+    ]);
+
+    let midnight = NOON + 12 * 3_600_000_000_000;
+    assert_eq!(
+        import(&book, CsvOptions::default()),
+        format!("m v=1 {NOON}\nm v=2 {midnight}\n")
+    );
+
+    let (_, sheet) = convert(&book.pack(), None).unwrap();
+    assert!(sheet.notes[0].contains("24:00, although"), "{sheet:?}");
+}
+
+#[test]
+fn sheet_with_formulas_merged_cells_and_clocks_together_is_converted() {
+    let book = Book {
+        merged: vec!["A1:A2"],
+        ..Book::with_rows(&[
+            vec![text("hall"), number(2, 0.5)],
+            vec![
+                r#"<c/><c s="2"><f>B1*2</f><v>1</v></c>"#.to_string(),
+                number(0, 7.0),
+            ],
+        ])
+    };
+
+    let (csv, _) = convert(&book.pack(), None).unwrap();
+
+    assert_eq!(
+        String::from_utf8(csv).unwrap().replace('"', ""),
+        "hall,12:00:00\nhall,24:00:00,7\n"
+    );
 }
 
 #[test]
