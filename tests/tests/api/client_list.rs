@@ -286,13 +286,13 @@ fn senders_that_share_a_batch_of_a_listener_get_only_their_own_problems() {
         .with("udp", "enabled", "true")
         .with("udp", "database", "\"d\"")
         .with("udp", "bind_address", "\"127.0.0.1:0\"")
-        .with("udp", "batch_size", "7")
+        .with("udp", "batch_size", "8")
         .with("udp", "batch_timeout", "\"1h\"")
         .with_sections("[[graphite]]\nenabled = true\nbind_address = \"127.0.0.1:0\"\n");
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d WITH DURATION 7d");
-    client.write("d", "m v=1\nn v=1");
+    client.write("d", "m v=1\nn v=1\no v=1");
 
     let in_seconds = format!("m v=1 {}", now_seconds());
     let senders = [
@@ -310,6 +310,7 @@ fn senders_that_share_a_batch_of_a_listener_get_only_their_own_problems() {
         ("127.0.0.5", &in_seconds, json!([0, 1, "wrong_precision"])),
         ("127.0.0.6", "n,s=a v=1i", json!([0, 1, "type_conflict"])),
         ("127.0.0.7", "n,s=b v=1", json!([1, 0, null])),
+        ("127.0.0.8", "o v=true", json!([0, 1, "type_conflict"])),
     ];
     for (address, lines, _) in &senders {
         let socket = UdpSocket::bind((*address, 0)).unwrap();

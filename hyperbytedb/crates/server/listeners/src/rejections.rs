@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use listener_formats::SenderRows;
 use points::{Batch, FieldType, Table, TimeSpan};
-use storage::{DropCause, Policy, RejectionKind, TypeConflict};
+use storage::{DropCause, Policy, RejectionKind, TypeConflict, shard_group};
 
 /// Each conflict costs a pass over the batch, so only this many are looked for.
 const MAX_CONFLICTS: usize = 32;
@@ -36,7 +36,7 @@ impl Rejections {
         let causes = causes
             .iter()
             .flat_map(|cause| match &cause.conflict {
-                Some(first) => all_conflicts(batch, first, cause.points, find_table)
+                Some(first) => all_conflicts(batch, first, cause.points, policy, find_table)
                     .into_iter()
                     .map(|conflict| DropCause {
                         conflict: Some(conflict),
@@ -109,6 +109,7 @@ fn all_conflicts(
     batch: &Batch,
     first: &TypeConflict,
     rejected_count: usize,
+    policy: &Policy,
     find_table: FindTable<'_>,
 ) -> Vec<TypeConflict> {
     let count_rows = |conflict: &TypeConflict| -> usize {
@@ -127,7 +128,7 @@ fn all_conflicts(
     let mut candidates: Vec<TypeConflict> = batch
         .tables
         .iter()
-        .flat_map(|table| unstored_types(table, find_table))
+        .flat_map(|table| unstored_types(table, policy, find_table))
         .collect();
     // With `write.widen_integers`, these are no conflicts, so they come last.
     candidates.sort_by_key(|conflict| {
@@ -144,8 +145,9 @@ fn all_conflicts(
     conflicts
 }
 
-/// The columns of a table whose field has only other types at the table's times, although the table has been written.
-fn unstored_types(table: &Table, find_table: FindTable<'_>) -> Vec<TypeConflict> {
+/// The columns of a table whose field has only other types in the shard groups of its times, although the table has been
+/// written.
+fn unstored_types(table: &Table, policy: &Policy, find_table: FindTable<'_>) -> Vec<TypeConflict> {
     let (Some(stored), Some(first), Some(last)) = (
         find_table(&table.measurement),
         table.times.iter().min(),
@@ -153,7 +155,8 @@ fn unstored_types(table: &Table, find_table: FindTable<'_>) -> Vec<TypeConflict>
     ) else {
         return Vec::new();
     };
-    let stored_types = stored.field_types(TimeSpan::new(*first, *last));
+    let group_at = |time: i64| shard_group(time, policy.shard_duration_ns);
+    let stored_types = stored.field_types(group_at(*first).hull(group_at(*last)));
 
     table
         .fields
