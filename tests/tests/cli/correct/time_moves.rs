@@ -123,6 +123,30 @@ fn follow_backfills(home: &Home, output: &str) {
 }
 
 #[test]
+fn removal_of_a_temporary_tag_that_no_result_has_does_not_warn_against_the_backfill() {
+    let home = Home::new(&readings(2, |hour| LATER_NS + hour * HOUR_NS));
+    let client = home.node.client();
+    execute(
+        client,
+        "CREATE CONTINUOUS QUERY q ON d BEGIN SELECT count(v) INTO counts FROM m GROUP BY time(30d), * fill(none) END",
+    );
+    client.run("BACKFILL CONTINUOUS QUERY q ON d");
+    wait_for_backfills(&home);
+    let counts = client.rows("d", "SELECT * FROM counts");
+    assert!(!counts.is_empty());
+
+    home.apply("UPDATE m SET time = time + 1h, moving::tag = 'yes'", "a");
+    let output = home.apply(
+        "UPDATE m SET moving::tag = NULL WHERE moving::tag = 'yes'",
+        "b",
+    );
+
+    assert!(!output.contains("twice"), "{output}");
+    follow_backfills(&home, &output);
+    assert_eq!(client.rows("d", "SELECT * FROM counts"), counts);
+}
+
+#[test]
 fn backfills_for_the_old_and_the_new_times_work_as_printed_after_a_move_and_after_its_undo() {
     let home = Home::new("m v=1 1700000000");
     let client = home.node.client();

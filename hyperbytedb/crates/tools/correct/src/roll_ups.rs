@@ -238,6 +238,7 @@ impl Adviser<'_> {
             causes = self.find_causes(roll_up, source, change, span);
             if let Some(rename) = &mut rename
                 && !self.add_rename(rename, roll_up, source, target)
+                && self.may_have_former_tags(rename, target)
             {
                 causes.push(Cause::FormerTags);
             }
@@ -325,6 +326,14 @@ impl Adviser<'_> {
         };
         self.advice.preparations.insert(target.clone(), preparation);
         rename.clauses.is_some() && takes_whole_intervals
+    }
+
+    /// Returns false if a rename removes tags that no result has, such as the temporary tag of a move in time.
+    fn may_have_former_tags(&self, rename: &Rename, target: &Table) -> bool {
+        !rename.only_removes
+            || self
+                .describe(target)
+                .is_none_or(|table| table.tag_keys.iter().any(|tag| rename.tags.contains(tag)))
     }
 
     /// Returns true if the clauses of a rename select, in the target, just the results of the points that they have renamed.

@@ -12,6 +12,8 @@ use crate::effects::Effects;
 pub struct Rename {
     /// The tags that change.
     pub tags: BTreeSet<String>,
+    /// Whether it removes all those tags, so that a series without them stays as it is.
+    pub only_removes: bool,
     /// `None` if the statement reads more than tags and times. It would then not do the same to results.
     pub selection: Option<TagSelection>,
     /// The `SET` and the `WHERE` that the user may run for a target; `None` if that would be wrong.
@@ -61,6 +63,7 @@ impl Rename {
             .then(|| spell_clauses(&assignments, effects.statement));
         Some(Self {
             tags: assignments.iter().map(|one| one.name.clone()).collect(),
+            only_removes: !effects.is_undo && assignments.iter().all(|one| one.value.is_none()),
             selection,
             clauses,
         })
