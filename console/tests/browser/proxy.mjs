@@ -7,7 +7,7 @@ export async function withProxy(targetOf, test) {
   const server = createServer((asked, answer) => {
     const target = targetOf(asked.url)
     if (target) forward(asked, answer, target)
-    else answer.writeHead(404).end()
+    else answer.writeHead(404).end('Not found')
   })
   await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
 

@@ -42,7 +42,7 @@ export const chart_of_each_language_becomes_a_cell_that_follows_the_range = (bro
     }
 
     await cellOf(page, 'influxql').locator('canvas').waitFor()
-    for (const name of ['sql', 'flux']) await cellOf(page, name).getByText('41').waitFor()
+    for (const name of ['sql', 'flux']) await cellOf(page, name).getByText('41', { exact: true }).waitFor()
     await setting(page, 'Time range').selectOption('1h')
     for (const name of Object.keys(queries)) await cellOf(page, name).getByText('No data').waitFor()
 

@@ -110,13 +110,13 @@ export function dashboard_keeps_its_variables_and_a_dragged_range_in_the_address
 
   return withOpenDashboard(browser, node, lines, { charts, variables }, async (page, open) => {
     await open()
-    await cellOf(page, 'flow').getByText('101').waitFor()
+    await cellOf(page, 'flow').getByText('101', { exact: true }).waitFor()
     await cellOf(page, 'window').getByText('10 s').waitFor()
 
     await setting(page, 'site').selectOption('Valley')
     await setting(page, 'Time range').selectOption('24h')
     await page.reload()
-    await cellOf(page, 'flow').getByText('102').waitFor()
+    await cellOf(page, 'flow').getByText('102', { exact: true }).waitFor()
     await cellOf(page, 'window').getByText('240 s').waitFor()
 
     const plot = cellOf(page, 'chart').locator('.u-over')
@@ -226,7 +226,7 @@ export function dashboard_opens_as_it_was_left_unless_a_link_says_otherwise_and_
 
     const [, id] = /id=(\w+)/.exec(page.url())
     await page.goto(`${node.url}/orgs/0000000000000001/dashboards/${id}?lower=now()`)
-    await cellOf(page, 'now').getByText('22').waitFor()
+    await cellOf(page, 'now').getByText('22', { exact: true }).waitFor()
     await eventually(choices, ['loft', '24h'])
 
     await go(page, 'dashboards', { id, 'v.room': 'shed' })

@@ -46,7 +46,7 @@ async function createLink(page, node, id) {
 }
 
 async function showsValue(page, value) {
-  for (const name of CELLS) await cellOf(page, name).getByText(value).waitFor()
+  for (const name of CELLS) await cellOf(page, name).getByText(value, { exact: true }).waitFor()
 }
 
 async function followsTheNode(display, node, dashboard) {
