@@ -1,7 +1,7 @@
 //! Gives each row of a merged range the value that only the range's first cell holds.
 //!
-//! Titles and headers are merged too, and must not be repeated. So a range is filled only into rows of data, which are
-//! those with a number or a time.
+//! Titles, headers and remarks are merged too, and must not be repeated. So a range is filled only from a row of data, and
+//! only into rows of data, which are those with a number or a time.
 
 use std::collections::BTreeMap;
 
@@ -19,11 +19,14 @@ pub(super) struct MergedCells {
     /// The ranges that have begun, by their columns.
     open: BTreeMap<u32, OpenRange>,
     filled: CellCount,
+    /// The cells in rows of data whose range has begun in another kind of row.
+    left_empty: CellCount,
 }
 
 struct OpenRange {
     last_row: u32,
     text: String,
+    begins_in_data: bool,
     /// Kept, because a long text would otherwise be examined again for each row, and no limit counts that.
     is_data: bool,
 }
@@ -36,23 +39,30 @@ impl MergedCells {
             ranges,
             open: BTreeMap::new(),
             filled: CellCount::default(),
+            left_empty: CellCount::default(),
         }
     }
 
     /// Adds the values of the ranges that cover a row. The rows must come in order.
     pub(super) fn fill(&mut self, row: u32, cells: &mut Row) {
         self.open.retain(|_, range| range.last_row >= row);
-        if !self.open.is_empty() && self.is_row_of_data(cells) {
+        let start = self.ranges.partition_point(|range| range.start.0 < row);
+        let end = self.ranges.partition_point(|range| range.start.0 <= row);
+        if self.open.is_empty() && start == end {
+            return;
+        }
+
+        let is_row_of_data = self.is_row_of_data(cells);
+        if is_row_of_data {
             self.add_open_values(row, cells);
         }
 
-        let start = self.ranges.partition_point(|range| range.start.0 < row);
-        let end = self.ranges.partition_point(|range| range.start.0 <= row);
         for range in &self.ranges[start..end] {
             if let Some(text) = find(cells, range.start.1) {
                 self.open.entry(range.start.1).or_insert_with(|| OpenRange {
                     last_row: range.end.0,
                     text: text.to_string(),
+                    begins_in_data: is_row_of_data,
                     is_data: is_data(text),
                 });
             }
@@ -66,19 +76,33 @@ impl MergedCells {
     fn add_open_values(&mut self, row: u32, cells: &mut Row) {
         let own_count = cells.len();
         for (&column, range) in &self.open {
-            if find(&cells[..own_count], column).is_none() {
+            if find(&cells[..own_count], column).is_some() {
+                continue;
+            }
+
+            if range.begins_in_data {
                 cells.push((column, range.text.clone()));
                 self.filled.add((row, column));
+            } else {
+                self.left_empty.add((row, column));
             }
         }
         cells.sort_by_key(|(column, _)| *column);
     }
 
-    pub(super) fn note(&self) -> Option<String> {
-        let cells = self.filled.describe()?;
-        Some(format!(
-            "the value of merged cells is repeated in each of their rows ({cells}); unmerge them if it must count only once"
-        ))
+    pub(super) fn notes(&self) -> impl Iterator<Item = String> {
+        let filled = self.filled.describe().map(|cells| {
+            format!(
+                "the value of merged cells is repeated in each of their rows ({cells}); unmerge them if it must count only once"
+            )
+        });
+        let left_empty = self.left_empty.describe().map(|cells| {
+            format!(
+                "merged cells that begin in a row without a number or a time count as a heading, and are empty below it \
+                 ({cells}); if their text belongs to the points, unmerge them, and enter it in each row"
+            )
+        });
+        filled.into_iter().chain(left_empty)
     }
 }
 

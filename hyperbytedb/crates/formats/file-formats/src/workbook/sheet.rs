@@ -73,7 +73,7 @@ pub(super) fn write_csv(
     let notes = error_note
         .into_iter()
         .chain(clocks.notes())
-        .chain(writer.merged.note());
+        .chain(writer.merged.notes());
 
     Ok(ConvertedSheet {
         shape: SheetShape {

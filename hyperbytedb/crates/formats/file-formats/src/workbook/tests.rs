@@ -366,21 +366,26 @@ fn merged_date_and_tag_go_to_all_their_rows_but_a_merged_title_or_header_is_not_
 }
 
 #[test]
-fn merged_tag_that_begins_beside_a_subheading_goes_to_its_rows_of_data() {
+fn merged_text_that_begins_in_a_row_without_data_is_not_repeated_and_gets_a_note() {
     let book = Book {
-        merged: vec!["A2:A3"],
+        merged: vec!["A1:A2", "C1:C3"],
         ..Book::with_rows(&[
-            ["room", "time", "v"].map(text).to_vec(),
-            ["hall", "January"].map(text).to_vec(),
-            vec!["<c/>".to_string(), number(1, DAY + 0.5), number(0, 1.0)],
+            ["Date", "v", "Remarks"].map(text).to_vec(),
+            vec!["<c/>".to_string(), number(0, 2026.0)],
+            vec![number(1, DAY + 0.5), number(0, 1.0)],
         ])
     };
-    let options = CsvOptions {
-        tags: Some(vec!["room".to_string()]),
-        ..CsvOptions::default()
-    };
 
-    assert_eq!(import(&book, options), format!("m,room=hall v=1 {NOON}\n"));
+    assert_eq!(
+        import(&book, CsvOptions::default()),
+        format!("# 2\nm v=1 {NOON}\n")
+    );
+
+    let (_, sheet) = convert(&book.pack(), None).unwrap();
+    assert!(
+        sheet.notes[0].contains("empty below it (3 cells, such as A2)"),
+        "{sheet:?}"
+    );
 }
 
 #[test]
@@ -454,7 +459,7 @@ fn sheet_with_formulas_merged_cells_and_clocks_together_is_converted() {
     let book = Book {
         merged: vec!["A1:A2"],
         ..Book::with_rows(&[
-            vec![text("hall"), number(2, 0.5)],
+            vec![text("hall"), number(2, 0.5), number(0, 6.0)],
             vec![
                 r#"<c/><c s="2"><f>B1*2</f><v>1</v></c>"#.to_string(),
                 number(0, 7.0),
@@ -466,7 +471,7 @@ fn sheet_with_formulas_merged_cells_and_clocks_together_is_converted() {
 
     assert_eq!(
         String::from_utf8(csv).unwrap().replace('"', ""),
-        "hall,12:00:00\nhall,24:00:00,7\n"
+        "hall,12:00:00,6\nhall,24:00:00,7\n"
     );
 }
 
