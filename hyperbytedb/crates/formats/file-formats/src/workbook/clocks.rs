@@ -75,8 +75,9 @@ impl Clocks {
     pub(super) fn notes(&self) -> impl Iterator<Item = String> {
         let overruns = self.overruns.describe().map(|cells| {
             format!(
-                "a time of day of 24 hours or more counts as the time that its cell shows ({cells}); if 24:00 or a \
-                 duration is meant, give the cells the format [h]:mm"
+                "a time of day of 24 hours or more counts as the time that its cell shows ({cells}); if a duration is \
+                 meant, give the cells the format [h]:mm, and if 00:00 means the end of its date, enter '24:00 there, with \
+                 the apostrophe"
             )
         });
         let ends_of_days = self.ends_of_days.describe().map(|cells| {

@@ -437,6 +437,33 @@ fn time_of_day_past_midnight_gives_what_it_shows_but_a_duration_or_a_whole_date_
 }
 
 #[test]
+fn column_that_runs_past_midnight_ends_its_dates_once_the_advised_text_is_entered() {
+    let book_with_ends = |first: String, second: String| {
+        Book::with_rows(&[
+            ["Date", "Time", "v"].map(text).to_vec(),
+            vec![number(1, DAY - 1.0), first, number(0, 1.0)],
+            vec![number(1, DAY), number(2, 1.5), number(0, 2.0)],
+            vec![number(1, DAY), second, number(0, 3.0)],
+        ])
+    };
+
+    let running = book_with_ends(number(2, 1.0), number(2, 2.0));
+    let (_, sheet) = convert(&running.pack(), None).unwrap();
+    assert!(sheet.notes[0].contains("enter '24:00"), "{sheet:?}");
+
+    let advised = book_with_ends(text("24:00"), text("24:00"));
+    let half_day = 12 * 3_600_000_000_000;
+    assert_eq!(
+        import(&advised, CsvOptions::default()),
+        format!(
+            "m v=1 {}\nm v=2 {NOON}\nm v=3 {}\n",
+            NOON - half_day,
+            NOON + half_day
+        )
+    );
+}
+
+#[test]
 fn whole_day_in_a_column_that_never_runs_past_it_is_the_end_of_its_date() {
     let book = Book::with_rows(&[
         ["Date", "Time", "v"].map(text).to_vec(),
