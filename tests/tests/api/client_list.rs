@@ -5,6 +5,7 @@ use std::net::{TcpStream, UdpSocket};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use process_tests::client::url_encode;
+use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Sandbox, advice, tools, wait};
 use serde_json::{Value, json};
 
@@ -278,6 +279,86 @@ fn command_shows_control_characters_of_a_strangers_texts_as_escapes() {
     let output = tools::run(&mut sandbox.command(&["clients", "--url", node.url()]));
 
     assert!(output.contains(r"a\u{1b}[2J\nb\u{202e}"), "{output}");
+}
+
+/// HTTP answers for each line alone, so a second database with the same history says which lines are refused.
+#[test]
+fn senders_of_random_types_in_one_batch_are_refused_just_the_points_that_http_refuses() {
+    const SENDER_COUNT: usize = 100;
+    const LINES_PER_SENDER: usize = 2;
+
+    for widens_integers in ["false", "true"] {
+        let sandbox = Sandbox::new()
+            .with("write", "widen_integers", widens_integers)
+            .with("udp", "enabled", "true")
+            .with("udp", "database", "\"d\"")
+            .with("udp", "bind_address", "\"127.0.0.1:0\"")
+            .with(
+                "udp",
+                "batch_size",
+                &(SENDER_COUNT * LINES_PER_SENDER).to_string(),
+            )
+            .with("udp", "batch_timeout", "\"1h\"");
+        let node = sandbox.start();
+        let client = node.client();
+
+        let times = [0, 30].map(|days| (now_seconds() - days * 86_400) * 1_000_000_000);
+        for database in ["d", "twin"] {
+            client.run(&format!("CREATE DATABASE {database}"));
+            let [now, old] = times;
+            client.write(
+                database,
+                &format!(
+                    "m v=1,w=1 {now}\nm v=1i,w=true {old}\no v=true,w=1i {now}\no v=1,w=1i {old}"
+                ),
+            );
+            client.run(&format!("ALTER MEASUREMENT o ON {database} RENAME TO n"));
+        }
+
+        let mut rng = SeededRng::new(seed_or(1));
+        let mut expected = Vec::new();
+        for sender in 0..SENDER_COUNT {
+            let lines: [String; LINES_PER_SENDER] = std::array::from_fn(|_| {
+                let measurement = ["m", "n", "o"][rng.below(3)];
+                let first = ["v=2", "v=2i", "v=false"][rng.below(3)];
+                let second = ["", ",w=2", ",w=2i", ",w=false"][rng.below(4)];
+                let time = times[rng.below(times.len())];
+                format!("{measurement},s={sender} {first}{second} {time}")
+            });
+            let refused_count = lines
+                .iter()
+                .map(|line| {
+                    client
+                        .send("POST", "/write?db=twin", &[], line.as_str())
+                        .unwrap()
+                })
+                .filter(|reply| reply.status != 204)
+                .count();
+
+            let address = format!("127.0.1.{}", sender + 1);
+            UdpSocket::bind((address.as_str(), 0))
+                .unwrap()
+                .send_to(lines.join("\n").as_bytes(), sandbox.udp_address())
+                .unwrap();
+            expected.push((address, lines, refused_count));
+        }
+
+        for (address, lines, refused_count) in expected {
+            let entry = wait::until(&address, TIMEOUT, || {
+                entries(client, "address", &address).pop()
+            });
+            let problem = (refused_count > 0).then_some("type_conflict");
+            assert_eq!(
+                json!([
+                    entry["points"],
+                    entry["refused_points"],
+                    entry["problem"]["kind"]
+                ]),
+                json!([LINES_PER_SENDER - refused_count, refused_count, problem]),
+                "{lines:?}, widen_integers = {widens_integers}"
+            );
+        }
+    }
 }
 
 #[test]

@@ -12,7 +12,7 @@ use services::clients::{
 };
 use services::monitor::{ListenerProtocol, ListenerStatistics};
 use services::write::WriteError;
-use storage::{DropCause, Engine};
+use storage::{DropCause, Engine, RejectionKind};
 
 use crate::rejections::Rejections;
 use crate::{Destination, ListenerSettings};
@@ -126,7 +126,7 @@ impl Senders {
         for (address, parts) in by_sender {
             let own_causes = rejections
                 .as_ref()
-                .map(|rejections| rejections.of_parts(batch, &parts));
+                .map(|rejections| rejections.of_parts(&parts));
             self.record(
                 address,
                 &self.receipt(batch, &parts, own_causes.as_deref().unwrap_or(causes)),
@@ -135,20 +135,24 @@ impl Senders {
     }
 
     /// Returns `None` if the policy has just been dropped.
-    fn rejections(&self, batch: &Batch, causes: &[DropCause]) -> Option<Rejections> {
+    fn rejections<'a>(&self, batch: &'a Batch, causes: &'a [DropCause]) -> Option<Rejections<'a>> {
         let now_ns = self.engine.now_ns();
         let (database, policy) = self.engine.with_schema(|schema| {
             let bucket = self.sender(None).bucket(schema, now_ns)?;
             Some((bucket.database.name.clone(), bucket.policy.clone()))
         })?;
 
-        let find_table = |measurement: &str| {
+        let has_conflict = causes
+            .iter()
+            .any(|cause| cause.kind == RejectionKind::TypeConflict);
+        let conflicts = if has_conflict {
             self.engine
-                .with_schema(|schema| schema.measurement_tables(&database, measurement))
-                .into_iter()
-                .find(|table| table.policy() == policy.name)
+                .conflicting_rows(&database, &policy.name, batch)
+                .ok()?
+        } else {
+            Vec::new()
         };
-        Some(Rejections::new(batch, causes, &policy, &find_table, now_ns))
+        Some(Rejections::new(batch, causes, conflicts, &policy, now_ns))
     }
 
     /// The receipt for one sender's parts of a batch that was written.

@@ -2,6 +2,7 @@
 
 pub(crate) mod admit;
 pub(crate) mod backpressure;
+pub(crate) mod conflicting_rows;
 pub(crate) mod dropped_fields;
 pub(crate) mod group_commit;
 mod later_deletes;

@@ -13,6 +13,7 @@ use crate::error::{Result, StorageError};
 use crate::wal::WriteOrigin;
 use crate::write::admit::{Admission, admit};
 use crate::write::backpressure::{Waiter, check_disks, wait_for_capacity};
+use crate::write::conflicting_rows::{ConflictingRows, find_conflicting_rows};
 use crate::write::group_commit::{CommitRequest, PendingEntry, WriteReport};
 use crate::write::target::{FloatFields, MigratedWrite, OldNamePolicy, ReservedWrite, WriteTarget};
 use crate::write::validate::RejectedPoints;
@@ -149,6 +150,27 @@ impl Engine {
             _ => target.resolve_old_names(&mut batch, options.old_names),
         };
         admit(&self.state, &target, batch, rejected, origin, return_stored)
+    }
+
+    /// For each table of a batch that has just been written, the rows that were refused for a type conflict.
+    ///
+    /// # Errors
+    /// When the database or policy does not exist.
+    pub fn conflicting_rows(
+        &self,
+        database: &str,
+        policy: &str,
+        batch: &Batch,
+    ) -> Result<Vec<ConflictingRows>> {
+        let state = &self.state;
+        let target =
+            WriteTarget::for_request(state, database, Some(policy), WriteOrigin::Local, None)?;
+
+        Ok(batch
+            .tables
+            .iter()
+            .map(|table| find_conflicting_rows(state, &target, table))
+            .collect())
     }
 
     /// Appends entries and makes them visible, all or none.

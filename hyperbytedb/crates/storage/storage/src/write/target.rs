@@ -129,6 +129,13 @@ impl WriteTarget {
         Ok(())
     }
 
+    /// The measurement that gets the points with this name, if old names are forwarded.
+    pub fn receiving_measurement<'a>(&'a self, name: &'a str) -> &'a str {
+        self.measurements
+            .forwarded(name, self.now_ns)
+            .unwrap_or(name)
+    }
+
     /// Forwards or rejects the points of measurements with old names.
     pub fn resolve_old_names(&self, batch: &mut Batch, old_names: OldNamePolicy) -> RejectedPoints {
         let mut rejected = RejectedPoints::default();

@@ -51,7 +51,6 @@ pub(super) fn drop_conflicts<'a>(
     let fields = ambiguous
         .into_iter()
         .map(|name| CheckedField {
-            declared: inner.declared_type(&name),
             has_floats: floats.contains(&name) || rules.expects_floats(&name),
             groups: BTreeMap::new(),
             name,
@@ -107,7 +106,7 @@ pub(super) fn groups_in_doubt(
 }
 
 /// The fields that have, or would get, more than one type overall.
-fn ambiguous_fields(
+pub(super) fn ambiguous_fields(
     inner: &TableInner,
     rules: TypeRules<'_>,
     tables: &[PointTable],
@@ -125,6 +124,14 @@ fn ambiguous_fields(
         .filter(|field| is_ambiguous(field) || gets_floats_too(field))
         .map(|field| field.name.clone())
         .collect()
+}
+
+/// The declared type of a field, or else the types of its values in a shard group, sorted.
+pub(super) fn accepted_types(inner: &TableInner, field: &str, group: TimeSpan) -> Vec<FieldType> {
+    match inner.declared_type(field) {
+        Some(declared) => vec![declared],
+        None => inner.stored_types(field, group),
+    }
 }
 
 /// Those of `fields` that have float values, either stored or in this write.
@@ -154,7 +161,6 @@ struct TypeCheck<'a> {
 /// A field whose values may conflict.
 struct CheckedField {
     name: String,
-    declared: Option<FieldType>,
     /// Whether it was ever written as a float. Its integers are then also widened in a group without values.
     has_floats: bool,
     groups: BTreeMap<TimeSpan, GroupTypes>,
@@ -208,7 +214,7 @@ impl TypeRules<'_> {
 
     /// The type in which the value in `row` is stored beside values of the `existing` types, which are sorted. The error is the
     /// type with which it conflicts.
-    fn stored_type(
+    pub(super) fn stored_type(
         self,
         values: &Values,
         row: usize,
@@ -296,10 +302,7 @@ impl TypeCheck<'_> {
     ) -> Result<AcceptedValue, Conflict> {
         let field = &mut self.fields[index];
         let types = field.groups.entry(group).or_insert_with(|| {
-            let stored = match field.declared {
-                Some(declared) => vec![declared],
-                None => self.inner.stored_types(&field.name, group),
-            };
+            let stored = accepted_types(self.inner, &field.name, group);
             let claimed = if stored.is_empty() {
                 self.claims.find(&field.name, group)
             } else {
