@@ -362,6 +362,57 @@ fn senders_of_random_types_in_one_batch_are_refused_just_the_points_that_http_re
 }
 
 #[test]
+fn limit_that_rejects_a_point_of_a_shared_batch_is_the_problem_of_its_sender_alone() {
+    let senders = [
+        ("m,s=a v=2", None),
+        ("m,s=a t=\"more than ten bytes\"", Some("too long")),
+        ("m,s=a v=true", Some("has the type float")),
+        ("m,s=b v=1", None),
+        ("m,s=c v=1", Some("limit of values")),
+        ("m,other=a v=1", None),
+        ("m,third=a v=1", Some("limit of series")),
+        ("n v=1", Some("limit of measurements")),
+    ];
+    let sandbox = Sandbox::new()
+        .with("write", "max_string_bytes", "10")
+        .with("cardinality", "max_series_per_database", "3")
+        .with("cardinality", "max_tag_values_per_measurement", "2")
+        .with("cardinality", "max_measurements_per_database", "1")
+        .with("udp", "enabled", "true")
+        .with("udp", "database", "\"d\"")
+        .with("udp", "bind_address", "\"127.0.0.1:0\"")
+        .with("udp", "batch_size", &senders.len().to_string())
+        .with("udp", "batch_timeout", "\"1h\"");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", "m,s=a v=1");
+
+    let address_of = |index: usize| format!("127.0.0.{}", index + 2);
+    for (index, (line, _)) in senders.iter().enumerate() {
+        UdpSocket::bind((address_of(index), 0))
+            .unwrap()
+            .send_to(line.as_bytes(), sandbox.udp_address())
+            .unwrap();
+    }
+
+    for (index, (line, problem)) in senders.into_iter().enumerate() {
+        let entry = wait::until(line, TIMEOUT, || {
+            entries(client, "address", &address_of(index)).pop()
+        });
+        let refused_count = usize::from(problem.is_some());
+        assert_eq!(
+            json!([entry["points"], entry["refused_points"]]),
+            json!([1 - refused_count, refused_count]),
+            "{line}"
+        );
+
+        let shown = entry["problem"].to_string();
+        assert!(shown.contains(problem.unwrap_or("null")), "{line}: {shown}");
+    }
+}
+
+#[test]
 fn senders_that_share_a_batch_of_a_listener_get_only_their_own_problems() {
     let sandbox = Sandbox::new()
         .with("udp", "enabled", "true")

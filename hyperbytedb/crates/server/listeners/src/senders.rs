@@ -12,9 +12,9 @@ use services::clients::{
 };
 use services::monitor::{ListenerProtocol, ListenerStatistics};
 use services::write::WriteError;
-use storage::{DropCause, Engine, RejectionKind};
+use storage::{DropCause, Engine, RejectedRows};
 
-use crate::rejections::Rejections;
+use crate::rejections::causes_of_parts;
 use crate::{Destination, ListenerSettings};
 
 pub struct Senders {
@@ -120,13 +120,13 @@ impl Senders {
         };
 
         let needs_division = by_sender.len() > 1 && !causes.is_empty();
-        let rejections = needs_division
-            .then(|| self.rejections(batch, causes))
+        let rejected_rows = needs_division
+            .then(|| self.rejected_rows(batch, causes))
             .flatten();
         for (address, parts) in by_sender {
-            let own_causes = rejections
+            let own_causes = rejected_rows
                 .as_ref()
-                .map(|rejections| rejections.of_parts(&parts));
+                .map(|tables| causes_of_parts(causes, tables, &parts));
             self.record(
                 address,
                 &self.receipt(batch, &parts, own_causes.as_deref().unwrap_or(causes)),
@@ -135,24 +135,13 @@ impl Senders {
     }
 
     /// Returns `None` if the policy has just been dropped.
-    fn rejections<'a>(&self, batch: &'a Batch, causes: &'a [DropCause]) -> Option<Rejections<'a>> {
-        let now_ns = self.engine.now_ns();
-        let (database, policy) = self.engine.with_schema(|schema| {
-            let bucket = self.sender(None).bucket(schema, now_ns)?;
-            Some((bucket.database.name.clone(), bucket.policy.clone()))
-        })?;
-
-        let has_conflict = causes
-            .iter()
-            .any(|cause| cause.kind == RejectionKind::TypeConflict);
-        let conflicts = if has_conflict {
-            self.engine
-                .conflicting_rows(&database, &policy.name, batch)
-                .ok()?
-        } else {
-            Vec::new()
-        };
-        Some(Rejections::new(batch, causes, conflicts, &policy, now_ns))
+    fn rejected_rows(&self, batch: &Batch, causes: &[DropCause]) -> Option<Vec<RejectedRows>> {
+        let Destination {
+            database, policy, ..
+        } = &self.destination;
+        self.engine
+            .rejected_rows(database, policy.as_deref(), batch, causes)
+            .ok()
     }
 
     /// The receipt for one sender's parts of a batch that was written.
@@ -171,7 +160,7 @@ impl Senders {
             })
             .min_by_key(|problem| !matches!(problem, Problem::WrongUnit { .. }));
 
-        // A row can have several faults.
+        // If the causes could not be divided, they count the rows of other senders too.
         let row_count = row_count(parts);
         let refused_points = row_count.min(causes.iter().map(|cause| cause.points).sum());
 

@@ -155,7 +155,7 @@ pub use table::column_list::ColumnList;
 pub use table::columns::FieldSelection;
 pub use table::schema::Schema;
 pub use wal::{WalGap, WalPosition, WalWatermark, Watermark, WriteOrigin};
-pub use write::conflicting_rows::ConflictingRows;
 pub use write::group_commit::WriteReport;
+pub use write::rejected_rows::{RejectedRows, RowRejection};
 pub use write::target::{FloatFields, MigratedWrite, OldNamePolicy, ReservedWrite};
 pub use write::validate::{DropCause, RejectedPoints, RejectionKind, TypeConflict};

@@ -2,13 +2,13 @@
 
 pub(crate) mod admit;
 pub(crate) mod backpressure;
-pub(crate) mod conflicting_rows;
 pub(crate) mod dropped_fields;
 pub(crate) mod group_commit;
 mod later_deletes;
 mod limits;
 mod narrow;
 pub(crate) mod prepare;
+pub(crate) mod rejected_rows;
 pub(crate) mod target;
 mod type_conflicts;
 pub mod validate;

@@ -13,10 +13,10 @@ use crate::error::{Result, StorageError};
 use crate::wal::WriteOrigin;
 use crate::write::admit::{Admission, admit};
 use crate::write::backpressure::{Waiter, check_disks, wait_for_capacity};
-use crate::write::conflicting_rows::{ConflictingRows, find_conflicting_rows};
 use crate::write::group_commit::{CommitRequest, PendingEntry, WriteReport};
+use crate::write::rejected_rows::{RejectedRows, find_rejected_rows};
 use crate::write::target::{FloatFields, MigratedWrite, OldNamePolicy, ReservedWrite, WriteTarget};
-use crate::write::validate::RejectedPoints;
+use crate::write::validate::{DropCause, RejectedPoints};
 
 /// A request to write points.
 #[derive(Debug, Clone)]
@@ -152,24 +152,24 @@ impl Engine {
         admit(&self.state, &target, batch, rejected, origin, return_stored)
     }
 
-    /// For each table of a batch that has just been written, the rows that were refused for a type conflict.
+    /// For each table of a batch that has just been written, the rows that the write's `causes` have rejected.
     ///
     /// # Errors
     /// When the database or policy does not exist.
-    pub fn conflicting_rows(
+    pub fn rejected_rows(
         &self,
         database: &str,
-        policy: &str,
+        policy: Option<&str>,
         batch: &Batch,
-    ) -> Result<Vec<ConflictingRows>> {
+        causes: &[DropCause],
+    ) -> Result<Vec<RejectedRows>> {
         let state = &self.state;
-        let target =
-            WriteTarget::for_request(state, database, Some(policy), WriteOrigin::Local, None)?;
+        let target = WriteTarget::for_request(state, database, policy, WriteOrigin::Local, None)?;
 
         Ok(batch
             .tables
             .iter()
-            .map(|table| find_conflicting_rows(state, &target, table))
+            .map(|table| find_rejected_rows(state, &target, table, causes))
             .collect())
     }
 

@@ -182,6 +182,19 @@ fn enforce_cardinality_limits<'a>(
     batch.tables.retain(|part| !part.series.is_empty());
 }
 
+/// Returns true if a series has a new value of a tag that has reached its limit.
+pub(super) fn exceeds_tag_value_limit(
+    state: &EngineState,
+    inner: &TableInner,
+    tags: &TagSet,
+) -> bool {
+    tags.0.iter().any(|(tag, value)| {
+        inner.series.tag_index().values(tag).is_some_and(|values| {
+            values.len() >= state.config.tag_values_max && values.get(value).is_none()
+        })
+    })
+}
+
 /// The reason why a new series is rejected.
 struct ExceededLimit {
     kind: RejectionKind,
