@@ -17,7 +17,7 @@ systemctl start hyperbytedb
 fails .damaged step health
 says entries= step find-lost-writes
 fails 'temperature=20.5' has_days {1..9}
-contains "$(stored_points)" "$(points_of_days 9 | head -n 1)"
+contains "$(stored_points)" "$(points_of_days 9 | sed -n 1p)"
 
 write_days {2..9}
 step remove-corrupt-wal
