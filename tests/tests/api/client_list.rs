@@ -408,7 +408,10 @@ fn limit_that_rejects_a_point_of_a_shared_batch_is_the_problem_of_its_sender_alo
         );
 
         let shown = entry["problem"].to_string();
-        assert!(shown.contains(problem.unwrap_or("null")), "{line}: {shown}");
+        match problem {
+            Some(text) => assert!(shown.contains(text), "{line}: {shown}"),
+            None => assert!(entry["problem"].is_null(), "{line}: {shown}"),
+        }
     }
 }
 

@@ -48,9 +48,9 @@ impl Senders {
         }
     }
 
-    fn sender(&self, address: Option<IpAddr>) -> Sender<'_> {
+    fn sender(&self, address: IpAddr) -> Sender<'_> {
         Sender {
-            address: address.map(|address| address.to_canonical()),
+            address: Some(address.to_canonical()),
             forwarded_for: None,
             login: SenderLogin::Nobody,
             agent: b"".into(),
@@ -67,7 +67,7 @@ impl Senders {
     }
 
     fn record(&self, address: IpAddr, receipt: &Receipt) {
-        let sender = self.sender(Some(address));
+        let sender = self.sender(address);
         self.clients
             .record(&sender, receipt, self.engine.now_ns(), &self.engine);
     }
