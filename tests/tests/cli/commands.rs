@@ -178,7 +178,7 @@ fn help_and_errors_hide_url_passwords() {
             ("HYPERBYTEDB_URL", &["health"]),
             ("UNUSED", &["health", &url]),
             ("UNUSED", &[&url]),
-            ("UNUSED", &["doctor", "--against", &url, "--url", &node_url]),
+            ("UNUSED", &["doctor", "--from", &url, "--url", &node_url]),
             (
                 "UNUSED",
                 &["migrate", "plan", "--from", &url, "--url", &node_url],

@@ -38,9 +38,9 @@ fn run_doctor(
 ) -> (Option<i32>, String) {
     let base_args = [
         "doctor",
-        "--against",
+        "--from",
         influxdb_url,
-        "--target",
+        "--to",
         node.url(),
         "--rate",
         "10000",
@@ -394,7 +394,7 @@ fn doctor_says_which_server_denied_access_and_which_option_to_use() {
     pair.write_file("password", "secret\n");
     let influxdb_error = format!("InfluxDB at {}/ rejected", pair.influxdb.client().url());
     pair.assert_doctor(&[], 1, &[&influxdb_error, "--from-user", "INFLUX_PASSWORD"]);
-    let mut arguments = vec!["--against-user", "root", "--from-password-file", "password"];
+    let mut arguments = vec!["--from-user", "root", "--from-password-file", "password"];
     let node_error = format!("the node at {}/ rejected", pair.node.url());
     pair.assert_doctor(
         &arguments,

@@ -11,27 +11,16 @@ use super::connection::{Connection, ConnectionError};
 pub struct InfluxLogin {
     /// InfluxDB admin user, if authentication is enabled. The password is read from INFLUX_PASSWORD or
     /// --from-password-file
-    #[arg(
-        long,
-        alias = "against-user",
-        env = "INFLUX_USERNAME",
-        hide_env_values = true
-    )]
+    #[arg(long, env = "INFLUX_USERNAME", hide_env_values = true)]
     from_user: Option<String>,
     /// Password for InfluxDB. Prefer the environment variable: other users can see command lines
-    #[arg(
-        long,
-        alias = "against-password",
-        env = "INFLUX_PASSWORD",
-        hide = true,
-        hide_env_values = true
-    )]
+    #[arg(long, env = "INFLUX_PASSWORD", hide = true, hide_env_values = true)]
     from_password: Option<String>,
     /// File that contains the password for InfluxDB
     #[arg(long)]
     from_password_file: Option<PathBuf>,
     /// PEM file with InfluxDB's CA or its own certificate (default: the system's trusted CAs)
-    #[arg(long, alias = "against-ca")]
+    #[arg(long)]
     from_ca: Option<PathBuf>,
 }
 

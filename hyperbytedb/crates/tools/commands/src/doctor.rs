@@ -35,12 +35,12 @@ use adapters::{HttpServer, TerminalEnvironment};
 #[derive(Debug, Clone, Args)]
 pub struct DoctorCommand {
     /// InfluxDB URL. If omitted, only checks that the node responds as clients expect
-    #[arg(long, alias = "against", value_parser = parse_database_url)]
+    #[arg(long, value_parser = parse_database_url)]
     from: Option<Url>,
     #[command(flatten)]
     login: InfluxLogin,
     /// URL of the node (default: --url)
-    #[arg(long, alias = "target", value_parser = parse_database_url)]
+    #[arg(long, value_parser = parse_database_url)]
     to: Option<Url>,
     /// Database to compare; may be repeated (default: all except _internal)
     #[arg(long = "db", visible_alias = "database", value_name = "DATABASE")]

@@ -43,12 +43,7 @@ pub struct ExportCommand {
     #[arg(long, visible_alias = "db", required_unless_present = "iceberg")]
     database: Option<String>,
     /// Export only this retention policy
-    #[arg(
-        long = "rp",
-        visible_alias = "retention-policy",
-        alias = "retention",
-        value_name = "POLICY"
-    )]
+    #[arg(long = "rp", visible_alias = "retention-policy", value_name = "POLICY")]
     retention: Option<String>,
     /// Export only this measurement
     #[arg(long)]

@@ -23,12 +23,7 @@ pub struct FilesCommand {
     #[arg(long, short, visible_alias = "db")]
     database: String,
     /// Retention policy (default: the database's default policy)
-    #[arg(
-        long = "rp",
-        visible_alias = "retention-policy",
-        alias = "retention",
-        value_name = "POLICY"
-    )]
+    #[arg(long = "rp", visible_alias = "retention-policy", value_name = "POLICY")]
     retention: Option<String>,
     /// Measurement whose files are listed
     #[arg(long)]

@@ -103,7 +103,7 @@ enum MigrateSubcommand {
 #[derive(Debug, Clone, Args)]
 pub struct TargetOptions {
     /// URL of the HyperbyteDB node (default: --url)
-    #[arg(long, alias = "target", value_parser = parse_database_url)]
+    #[arg(long, value_parser = parse_database_url)]
     to: Option<Url>,
     #[command(flatten)]
     connection: Connection,

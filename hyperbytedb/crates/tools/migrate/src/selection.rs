@@ -23,12 +23,7 @@ pub struct MigrationSelection {
     #[arg(long = "db", visible_alias = "database", value_name = "NAME[:NEW]")]
     databases: Vec<String>,
     /// Migrate only this retention policy
-    #[arg(
-        long = "rp",
-        visible_alias = "retention-policy",
-        alias = "retention",
-        value_name = "POLICY"
-    )]
+    #[arg(long = "rp", visible_alias = "retention-policy", value_name = "POLICY")]
     pub policy: Option<String>,
     /// Start time of the points, inclusive, in RFC 3339 format
     #[arg(long)]

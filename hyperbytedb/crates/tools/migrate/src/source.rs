@@ -37,7 +37,7 @@ const MISSING_SHARD_HINT: &str = "add --missing-shards-are-empty if you know tha
 pub struct SourceOptions {
     /// Source: a stopped InfluxDB's data directory, a backup directory, or the URL or HOST:PORT of a running
     /// InfluxDB 1.x
-    #[arg(long, alias = "against")]
+    #[arg(long)]
     pub from: String,
     #[command(flatten)]
     pub reading: ReadOptions,

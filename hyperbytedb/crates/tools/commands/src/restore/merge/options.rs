@@ -26,7 +26,6 @@ pub struct MergeOptions {
     #[arg(
         long = "rp",
         visible_alias = "retention-policy",
-        alias = "retention",
         value_name = "POLICY",
         requires = "merge"
     )]
