@@ -35,7 +35,7 @@ interface Shown {
 
 export function useMayShowOnDisplay(): boolean {
   const { session } = useSession()
-  return session?.authentication === false || session?.tokens?.write === true
+  return session?.authentication === false || session?.tokens.write === true
 }
 
 function useShown(dashboard: Dashboard, parameters: Parameters): Shown {

@@ -26,8 +26,7 @@ export interface Session {
   tasks: Rights
   secrets: Rights
   dashboards: Rights
-  /** Missing on an older member behind the same load balancer. */
-  tokens?: Rights
+  tokens: Rights
 }
 
 /** Empty while the first response for this user is pending. */

@@ -8,7 +8,7 @@ const KEYS_MAX = 12
 const SIGN_IN_LIMIT_MS = 5000
 /** A load balancer may send a request to any member. After this many requests, each has probably had one. */
 const BALANCER_TRIES = 6
-/** A member of an older release opens no session for the console, however often it is asked. */
+/** After a sign-in that has brought no new session, the next requests do not each try again. */
 const PAUSE_AFTER_NO_SESSION_MS = 60_000
 
 function basic(user: string, password: string): string {

@@ -18,7 +18,7 @@ export interface Snapshot {
   firing: number
   /** How many series have begun or ended without a receiver having accepted that. */
   undelivered: number
-  /** The number that the points of this snapshot share. Earlier versions stored none. */
+  /** The number that the points of this snapshot share. Absent in older points. */
   sequence?: number | bigint
 }
 

@@ -1,6 +1,6 @@
 import { Shared } from '../shared'
 import { Account } from './account'
-import { announceSignOut, readSession, removeSession, removeStoredPassword, watchOtherTabs } from './stored-session'
+import { announceSignOut, readSession, removeSession, watchOtherTabs } from './stored-session'
 
 export interface Credentials {
   user: string
@@ -71,7 +71,6 @@ function takeUpStoredSession(): void {
 
 /** Takes up the session that the browser has stored. `onSignOut` is called when the user signs out in another tab. */
 export function resumeSession(onSignOut: () => void): void {
-  removeStoredPassword()
   const stored = readSession(false) ?? readSession(true)
   credentials.value = stored && new Account(stored)
 

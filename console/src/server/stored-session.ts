@@ -13,8 +13,6 @@ export interface StoredSession {
 const SESSION = nodeKey('session')
 /** Its value changes with each signing out, which tells the other tabs, and also those that are not loaded now. */
 const SIGN_OUT = nodeKey('sign-out')
-/** Earlier versions have stored the password under this key. */
-const PASSWORD = 'credentials'
 
 /** A browser may block storage. The sign-in then lasts until the page is reloaded. */
 function withStorage<T>(stays: boolean, use: (storage: Storage) => T): T | undefined {
@@ -40,10 +38,6 @@ export function storeSession({ user, keys, stays }: StoredSession): void {
 
 export function removeSession(stays: boolean): void {
   withStorage(stays, (storage) => storage.removeItem(SESSION))
-}
-
-export function removeStoredPassword(): void {
-  withStorage(false, (storage) => storage.removeItem(PASSWORD))
 }
 
 export function announceSignOut(): void {

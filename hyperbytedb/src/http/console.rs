@@ -22,26 +22,9 @@ use super::common::response::{HttpResponse, ResponseBody, respond};
 const CSP_HEADER: HeaderValue =
     HeaderValue::from_static("frame-ancestors 'none'; base-uri 'none'; form-action 'none'");
 
-/// A file that is built into the program.
-pub struct ConsoleFile {
-    text: &'static str,
-    content_type: &'static str,
-    compressed: OnceLock<Option<Compressed>>,
-}
-
 /// The bundled console page, or a placeholder that explains why it is missing.
-pub static PAGE: ConsoleFile = ConsoleFile {
-    text: include_str!(concat!(env!("OUT_DIR"), "/console-page")),
-    content_type: "text/html; charset=utf-8",
-    compressed: OnceLock::new(),
-};
-
-/// An empty script. The page does not use it, but its route is documented, and so must go on answering.
-pub static DASHBOARDS: ConsoleFile = ConsoleFile {
-    text: "",
-    content_type: "text/javascript; charset=utf-8",
-    compressed: OnceLock::new(),
-};
+static PAGE: &str = include_str!(concat!(env!("OUT_DIR"), "/console-page"));
+static COMPRESSED_PAGE: OnceLock<Option<Compressed>> = OnceLock::new();
 
 struct Compressed {
     gzipped: Bytes,
@@ -61,22 +44,17 @@ fn compress(text: &str) -> Option<Compressed> {
     })
 }
 
-/// `GET /console/`, and the script beside it.
+/// `GET /console/`.
 ///
 /// # Errors
 /// When the console is turned off.
-pub fn serve(
-    file: &ConsoleFile,
-    request_headers: &HeaderMap,
-    is_enabled: bool,
-) -> Result<HttpResponse, HttpError> {
+pub fn serve(request_headers: &HeaderMap, is_enabled: bool) -> Result<HttpResponse, HttpError> {
     if !is_enabled {
         return Err(HttpError::NotFound);
     }
 
-    let compressed = file
-        .compressed
-        .get_or_init(|| compress(file.text))
+    let compressed = COMPRESSED_PAGE
+        .get_or_init(|| compress(PAGE))
         .as_ref()
         .ok_or(HttpError::Internal)?;
     let is_cached = request_headers.get(IF_NONE_MATCH) == Some(&compressed.etag);
@@ -84,14 +62,14 @@ pub fn serve(
     let body = match (is_cached, use_gzip) {
         (true, _) => ResponseBody::empty(),
         (false, true) => ResponseBody::from(compressed.gzipped.clone()),
-        (false, false) => ResponseBody::from(Bytes::from_static(file.text.as_bytes())),
+        (false, false) => ResponseBody::from(Bytes::from_static(PAGE.as_bytes())),
     };
     let status = if is_cached {
         StatusCode::NOT_MODIFIED
     } else {
         StatusCode::OK
     };
-    let mut response = respond(status, file.content_type, body);
+    let mut response = respond(status, "text/html; charset=utf-8", body);
     let headers = response.headers_mut();
     if use_gzip && !is_cached {
         headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));

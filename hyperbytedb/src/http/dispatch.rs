@@ -331,14 +331,6 @@ impl RouteBackends {
         .await
     }
 
-    fn serve_console(
-        &self,
-        file: &console::ConsoleFile,
-        request: &HttpRequest,
-    ) -> Result<HttpResponse, HttpError> {
-        console::serve(file, &request.headers, self.console_enabled)
-    }
-
     async fn query_flux(
         &self,
         request: &mut HttpRequest,
@@ -443,8 +435,7 @@ impl RouteBackends {
             RouteAction::Correct => Box::pin(self.correct(request)).await,
             RouteAction::Digest => Box::pin(backup::digest(&self.reads, engine, request)).await,
             RouteAction::Migration => Box::pin(self.migrate(request)).await,
-            RouteAction::Console => self.serve_console(&console::PAGE, request),
-            RouteAction::ConsoleDashboards => self.serve_console(&console::DASHBOARDS, request),
+            RouteAction::Console => console::serve(&request.headers, self.console_enabled),
             RouteAction::DashboardBookmark => {
                 console::follow_bookmark(request.uri.path(), self.console_enabled)
             }

@@ -77,7 +77,6 @@ pub enum RouteAction {
     Migration,
     Cardinality,
     Console,
-    ConsoleDashboards,
     DashboardBookmark,
     Root,
     Files,

@@ -95,15 +95,11 @@ fn console_passes_its_unit_tests() {
 fn console_is_served_with_etag_unless_disabled() {
     let sandbox = Sandbox::new().with("console", "enabled", "false");
     let disabled_node = sandbox.start();
-    for path in ["/console/", "/console/dashboards.js"] {
-        assert_eq!(disabled_node.client().get(path).status, 404, "{path}");
-    }
+    assert_eq!(disabled_node.client().get("/console/").status, 404);
 
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     assert_eq!(node.client().get("/").status, 404);
-    let script = node.client().get("/console/dashboards.js");
-    assert_eq!((script.status, script.text().as_str()), (200, ""));
     let page = node.client().get("/console/");
     assert_eq!(page.status, 200);
     assert!(page.text().contains("Content-Security-Policy"));

@@ -28,8 +28,6 @@ export const session_outlives_a_reload_and_only_on_request_its_tab = async (brow
 
   for (const stays of [false, true]) {
     await withPage(browser, node.url, async (page) => {
-      await page.evaluate((old) => sessionStorage.setItem('credentials', JSON.stringify(old)), node)
-      await page.reload()
       await signIn(page, node, { stays })
       await page.reload()
       await isSignedIn(page)

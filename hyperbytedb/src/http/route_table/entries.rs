@@ -633,16 +633,6 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         access: RouteAccess::Public,
-        description: "Serves an empty script. The console does not need it.",
-        example: r#"curl --fail "$HYPERBYTEDB_URL/console/dashboards.js""#,
-        ..Route::new(
-            "/console/dashboards.js",
-            "GET",
-            RouteAction::ConsoleDashboards,
-        )
-    },
-    Route {
-        access: RouteAccess::Public,
         description: "Redirects from `/orgs/ID/dashboards/ID`, the address of a dashboard in InfluxDB 2.x, to that \
         dashboard in the console.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/orgs/0000000000000001/dashboards/0000000000000002""#,
