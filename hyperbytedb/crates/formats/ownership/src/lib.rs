@@ -47,7 +47,7 @@ pub enum Basis {
     Continues,
     /// Another member of its cluster was the last writer. The caller must check that the node lacks no points.
     Peer,
-    /// The copy is new, or an earlier release is involved, so there are only ids to go by.
+    /// The copy is new, or was stored without a mark, so there are only ids to go by.
     Unmarked,
     TakesOver,
 }
@@ -62,19 +62,19 @@ pub enum Refusal {
 
 /// The rule for all copies.
 ///
-/// `last_writer` is `None` for a copy without a mark, and `node` for an earlier release. In these cases `ids_match`
-/// decides, which is the check that the kind of copy has always made.
+/// `last_writer` is `None` for a copy without a mark. Then `ids_match` decides, which says whether the ids that the copy
+/// records are those of the node.
 ///
 /// # Errors
 /// When the copy may have points that the node has never had, and no operator has chosen to give them up.
 pub fn may_change(
     last_writer: Option<&Writer>,
-    node: Option<&NodeHistory>,
+    node: &NodeHistory,
     ids_match: bool,
     take_over: bool,
 ) -> Result<Basis, Refusal> {
-    let verdict = match last_writer.zip(node) {
-        Some((last_writer, node)) => compare_histories(last_writer, node),
+    let verdict = match last_writer {
+        Some(last_writer) => compare_histories(last_writer, node),
         None if ids_match => Ok(Basis::Unmarked),
         None => Err(Refusal::OtherOwner),
     };
@@ -101,17 +101,6 @@ impl Basis {
     #[must_use]
     pub fn may_follow_peer(self) -> bool {
         matches!(self, Self::Peer | Self::Unmarked)
-    }
-
-    /// The writer that a copy records with a change. An earlier release has none, but keeps the last one valid unless it
-    /// takes the copy over.
-    #[must_use]
-    pub fn next_writer(self, last: Option<Writer>, node: Option<NodeHistory>) -> Option<Writer> {
-        match node {
-            Some(node) => Some(node.writer),
-            None if self == Self::TakesOver => None,
-            None => last,
-        }
     }
 }
 
@@ -190,8 +179,7 @@ mod tests {
         ] {
             let last = writer("cluster", "a");
             for ids_match in [false, true] {
-                let verdict =
-                    |take_over| may_change(Some(&last), Some(&node), ids_match, take_over);
+                let verdict = |take_over| may_change(Some(&last), &node, ids_match, take_over);
                 assert_eq!(verdict(false), expected, "{node:?}");
                 assert_eq!(verdict(true), expected.or(Ok(Basis::TakesOver)), "{node:?}");
             }
@@ -199,23 +187,13 @@ mod tests {
     }
 
     #[test]
-    fn ids_decide_if_the_copy_or_the_node_is_from_an_earlier_release() {
-        let last = writer("cluster", "a");
+    fn ids_decide_if_the_copy_has_no_mark() {
         let node = member("cluster", "a", false);
-        for (last, node) in [(None, Some(&node)), (Some(&last), None), (None, None)] {
-            assert_eq!(may_change(last, node, true, false), Ok(Basis::Unmarked));
-            assert_eq!(
-                may_change(last, node, false, false),
-                Err(Refusal::OtherOwner)
-            );
-            assert_eq!(may_change(last, node, false, true), Ok(Basis::TakesOver));
-        }
-    }
-
-    #[test]
-    fn earlier_release_removes_the_mark_only_by_taking_over() {
-        let last = Some(writer("cluster", "a"));
-        assert_eq!(Basis::Unmarked.next_writer(last.clone(), None), last);
-        assert_eq!(Basis::TakesOver.next_writer(last, None), None);
+        assert_eq!(may_change(None, &node, true, false), Ok(Basis::Unmarked));
+        assert_eq!(
+            may_change(None, &node, false, false),
+            Err(Refusal::OtherOwner)
+        );
+        assert_eq!(may_change(None, &node, false, true), Ok(Basis::TakesOver));
     }
 }

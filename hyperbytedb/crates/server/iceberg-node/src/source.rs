@@ -180,7 +180,7 @@ impl Source for NodeSource {
         Ok(TableListing {
             warned_days: warned_times.map(days).collect(),
             origin: self.engine.origin(),
-            history: Some(self.engine.history(mark).map_err(node_error)?),
+            history: self.engine.history(mark).map_err(node_error)?,
             measurement,
             databases,
             now_ns,

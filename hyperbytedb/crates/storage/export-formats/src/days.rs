@@ -28,8 +28,7 @@ pub struct MeasurementColumns {
     pub policy: String,
     pub measurement: String,
     pub columns: Vec<ExportColumn>,
-    /// The columns for the other types of fields. Earlier commands expect one column for each field in `columns`.
-    #[serde(default)]
+    /// The columns for the other types of fields. `columns` has one column for each field.
     pub other_columns: Vec<ExportColumn>,
 }
 
@@ -59,7 +58,8 @@ pub struct ExportDays {
     created: u64,
     days: Vec<ExportDay>,
     measurements: Vec<MeasurementColumns>,
-    /// For each policy, the day before which points have expired; null if none expire.
+    /// For each policy, the day before which points have expired; null if none expire. Only the command of the previous
+    /// release needs it, so it goes with the next release.
     #[serde(rename = "kept_since")]
     retained_since: BTreeMap<String, Option<String>>,
     policies: BTreeMap<String, PolicyLifetime>,
@@ -69,7 +69,8 @@ pub struct ExportDays {
     is_clock_suspect: bool,
     /// See [`is_measurement_unknown`].
     unknown_measurement: bool,
-    /// Tells this release from those that do not know `format=history`.
+    /// Always true. Without it, the command of the previous release would not ask for `format=history`, and would let a
+    /// restored node remove exported points. It goes with the next release.
     has_history: bool,
     warned_times: Vec<WarnedTime>,
 }
@@ -168,8 +169,8 @@ pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays,
     })
 }
 
-/// A day's fingerprint, and the columns of other types in which it has values. Earlier releases exported nulls instead, so
-/// their copies of just these days count as changed.
+/// A day's fingerprint, and the columns of other types in which it has values. Older exports have nulls instead of
+/// those values, and the bare fingerprint, so just these days count as changed.
 fn day_state(day: DayFingerprint, table: &Table, others: &[(ExportColumn, FieldType)]) -> String {
     let mut state = day.fingerprint;
     if others.is_empty() {

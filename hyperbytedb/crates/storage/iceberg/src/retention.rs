@@ -21,7 +21,7 @@ use crate::{IcebergError, Result};
 pub struct Provenance {
     /// The owner; see [`TableListing::origin`]. Empty for a new table.
     pub origin: String,
-    /// `None` for a new table, and for one that only an earlier release has written.
+    /// `None` for a new table, and absent in older tables.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub writer: Option<Writer>,
     pub database_created: u64,
@@ -131,7 +131,7 @@ pub fn check_owner(state: &TableState, listing: &TableListing, take_over: bool) 
     let has_database = provenance.find_database(&state.name, listing).is_some();
     let verdict = may_change(
         provenance.writer.as_ref(),
-        listing.history.as_ref(),
+        &listing.history,
         provenance.origin.is_empty() || provenance.origin == listing.origin,
         if has_database {
             take_over
@@ -230,7 +230,15 @@ mod tests {
         });
         TableListing {
             origin: origin.into(),
-            history: None,
+            history: NodeHistory {
+                writer: Writer {
+                    origin: origin.into(),
+                    catalog_id: origin.into(),
+                    mark: Mark(1),
+                },
+                knows_mark: false,
+                runs_in_cluster: false,
+            },
             warned_days: Vec::new(),
             measurement: database.and_then(|(name, _)| (name == "db").then_some(measurement)),
             databases: databases.into_iter().collect(),
@@ -337,20 +345,11 @@ mod tests {
 
     #[test]
     fn reset_node_may_change_the_table_only_by_taking_it_over_with_the_same_database() {
-        let writer = Writer {
-            origin: "a".into(),
-            catalog_id: "a".into(),
-            mark: Mark(1),
-        };
         let mut state = table(YOUNG);
-        state.provenance.writer = Some(writer.clone());
+        state.provenance.writer = Some(listing("a", None).history.writer);
         let check = |database, knows_mark, take_over| {
             let mut listing = listing("a", database);
-            listing.history = Some(NodeHistory {
-                writer: writer.clone(),
-                knows_mark,
-                runs_in_cluster: false,
-            });
+            listing.history.knows_mark = knows_mark;
             check_owner(&state, &listing, take_over)
         };
 

@@ -47,15 +47,13 @@ pub struct NodeListing {
 pub struct TableListing {
     /// Identifies the cluster, or the standalone node.
     pub origin: String,
-    /// Read after the days. An earlier release does not send it.
-    #[serde(default)]
-    pub history: Option<NodeHistory>,
+    /// Read after the days.
+    pub history: NodeHistory,
     /// `None` if the node has no such measurement.
     pub measurement: Option<MeasurementInfo>,
     /// The database with the table's name, and the one with the requested creation version, if they exist.
     pub databases: Vec<DatabaseInfo>,
     /// The first and last days of times in which the table may have the only copy of points that a node has lost.
-    #[serde(default)]
     pub warned_days: Vec<(i64, i64)>,
     /// The clock and the policies are read after the days, so any day that is missing through expiry is before the cutoff.
     pub now_ns: i64,

@@ -159,7 +159,7 @@ fn update(
     let removed_files = previous.map_or(0, |previous| count_removed_files(previous, &state));
     // A newer mark alone is worth no commit, and would let an idle clone lock the original out.
     if basis != Basis::Continues || previous != Some(&state) {
-        state.provenance.writer = basis.next_writer(state.provenance.writer, listing.history);
+        state.provenance.writer = Some(listing.history.writer);
         renew_mark(source, &mut state)?;
     }
 
@@ -177,9 +177,8 @@ fn update(
 fn renew_mark(source: &mut dyn Source, state: &mut TableState) -> Result<()> {
     let created = state.provenance.database_created;
     let listing = source.describe(&state.name, Some(created), state.provenance.mark())?;
-    let basis = check_owner(state, &listing, false)?;
-    let provenance = &mut state.provenance;
-    provenance.writer = basis.next_writer(provenance.writer.take(), listing.history);
+    check_owner(state, &listing, false)?;
+    state.provenance.writer = Some(listing.history.writer);
     Ok(())
 }
 

@@ -202,17 +202,14 @@ pub struct MigrationStatus {
     /// Whether a run of the migration has included the users.
     pub includes_users: bool,
     /// Whether `shadow subscribe` has made InfluxDB forward its writes.
-    #[serde(default)]
     pub is_subscribed: bool,
-    /// False for an older node, which would ignore [`SyncRequest::organization`].
+    /// Always true. Only the command of the previous release reads it, so it goes with the next release.
     #[serde(default)]
     pub knows_organization: bool,
-    /// False for an older node, which would ignore [`SyncRequest::saved_removals`].
-    #[serde(default)]
+    /// Always true. It is required because a node that does not send it would ignore [`SyncRequest::saved_removals`], and
+    /// remove points of which there is no copy.
     pub holds_back_removals: bool,
-    /// The [`SyncRequest::source_marks`] of all steps. Empty for an older node, which would ignore
-    /// [`SyncRequest::recreated_databases`].
-    #[serde(default)]
+    /// The [`SyncRequest::source_marks`] of all steps.
     pub source_marks: BTreeSet<String>,
     /// After [`StatusRequest::waits_for_points`]: a warning, if points may still be on their way to this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -222,6 +219,19 @@ pub struct MigrationStatus {
 }
 
 impl MigrationStatus {
+    /// Reads a node's response.
+    ///
+    /// # Errors
+    /// When a required member is absent or has another type. The message says what to do.
+    pub fn from_json(response: serde_json::Value) -> Result<Self, String> {
+        serde_json::from_value(response).map_err(|error| {
+            format!(
+                "cannot read the status of the migration ({error}): check the node's URL, or upgrade the node if it is \
+                 older than this command"
+            )
+        })
+    }
+
     #[must_use]
     pub fn is_open(&self) -> bool {
         self.opened_ns.is_some() && self.closed_ns.is_none()

@@ -29,7 +29,7 @@ pub(super) fn judge<'a>(
 ) -> Judgement<'a> {
     let verdict = may_change(
         owner.beat.as_ref().map(|beat| &beat.writer),
-        Some(node),
+        node,
         owner.catalog_id == node.writer.catalog_id,
         predecessors.contains(owner),
     );

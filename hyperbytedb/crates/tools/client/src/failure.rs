@@ -1,7 +1,7 @@
 //! The codes by which subcommands tell the failures of writes and statements apart.
 //!
-//! A node sends the code in a header, since InfluxDB's clients read the body and the status. Older nodes and InfluxDB
-//! send none. Their messages are matched here, and nowhere else.
+//! A node sends the code in a header, since InfluxDB's clients read the body and the status. InfluxDB sends none, and
+//! a proxy may strip it. The messages of such responses are matched here, and nowhere else.
 
 use http_common::write_response::dropped_count;
 

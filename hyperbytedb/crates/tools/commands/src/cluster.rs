@@ -12,10 +12,10 @@ use clap::{Args, Subcommand};
 use client::connection::{Connection, ConnectionError, is_access_denied, is_from_node};
 use client::output::{print, redraw};
 use hyper::Method;
-use proto::routes::{AcceptedLosses, AddedNode, Drain, Leader, Metrics, NodeList, Replicas};
+use proto::routes::{AcceptedLosses, AddedNode, Drain, Leader, Metrics, Replicas};
 use serde_json::{Value, json};
 
-use self::comparison::{Comparison, raft_problems_of_earlier_release};
+use self::comparison::Comparison;
 use self::response::{REQUEST_TIMEOUT, Response, get, post};
 use self::status::format_status;
 
@@ -301,23 +301,13 @@ fn compare_once(
         "/cluster/replicas?flush=true&as_of={as_of}&committed_index={index}&will_repeat={will_repeat}"
     );
     let replicas = get::<Replicas>(connection, &path, COMPARE_TIMEOUT)?;
-    beginning.as_of.clone_from(&replicas.body.as_of);
-
-    let raft_problems = match &replicas.body.raft {
-        Some(check) => {
-            beginning.committed_index = check.committed_index;
-            check.problems.clone()
-        }
-        None => {
-            let leader = get::<Leader>(connection, "/cluster/leader", REQUEST_TIMEOUT)?;
-            let list = get::<NodeList>(connection, "/cluster/nodes", REQUEST_TIMEOUT)?;
-            raft_problems_of_earlier_release(&leader.body, &list.body)
-        }
-    };
-
     let metrics = get::<Metrics>(connection, "/cluster/metrics", REQUEST_TIMEOUT)?;
+    let comparison = Comparison::new(replicas.body, &metrics.body)?;
+
+    beginning.as_of.clone_from(&comparison.replicas.as_of);
+    beginning.committed_index = comparison.raft.committed_index;
     Ok(Response {
-        body: Comparison::new(replicas.body, &metrics.body, raft_problems),
+        body: comparison,
         json: replicas.json,
     })
 }

@@ -159,7 +159,7 @@ impl ExportCommand {
 }
 
 /// Passes the bytes of an export to `on_chunk`, and returns the reason that follows [`INCOMPLETE_MARKER`] in its last
-/// lines. A node of an earlier release breaks the connection after that line. That is no error here, because the node is
+/// lines. The connection may break after that line. That is no error here, because the node is
 /// not unreachable, and the caller reports the reason.
 fn read_export(
     session: &mut HttpSession,

@@ -33,7 +33,7 @@ pub fn try_status(connection: &Connection) -> Result<MigrationStatus, CommandErr
         Some(&request),
         OPTIONAL_TIMEOUT,
     )?;
-    Ok(serde_json::from_value(status)?)
+    Ok(MigrationStatus::from_json(status)?)
 }
 
 /// The node, or a proxy in front of it, has refused a request for its size.
@@ -65,7 +65,7 @@ impl NodeApi {
             as_of_ns,
             ..StatusRequest::default()
         };
-        self.call("status", &request)
+        self.fetch_status(&request)
     }
 
     /// Waits until the node has the points that other nodes of its cluster have accepted so far. Returns a warning if it
@@ -75,8 +75,11 @@ impl NodeApi {
             waits_for_points: true,
             ..StatusRequest::default()
         };
-        let status: MigrationStatus = self.call("status", &request)?;
-        Ok(status.delivery_warning)
+        Ok(self.fetch_status(&request)?.delivery_warning)
+    }
+
+    fn fetch_status(&mut self, request: &StatusRequest) -> Result<MigrationStatus, CommandError> {
+        Ok(MigrationStatus::from_json(self.call("status", request)?)?)
     }
 
     /// Returns true if the node says that authentication is off.
@@ -144,12 +147,11 @@ impl NodeApi {
         self.post(operation, serde_json::to_vec(request)?.into())
     }
 
-    /// Returns `None` if the node is too old to store dashboards.
     pub fn store_dashboard(
         &mut self,
         id: Id,
         dashboard: &Dashboard,
-    ) -> Result<Option<MigrationOutcome>, CommandError> {
+    ) -> Result<MigrationOutcome, CommandError> {
         #[derive(Deserialize)]
         struct Response {
             outcome: MigrationOutcome,
@@ -161,12 +163,9 @@ impl NodeApi {
         let response = self.session.fetch(&request)?;
         self.session
             .refuse_foreign_not_found(response.status, &response.headers)?;
-        if response.status == 404 {
-            return Ok(None);
-        }
 
         let response: Response = self.parse(response)?;
-        Ok(Some(response.outcome))
+        Ok(response.outcome)
     }
 
     /// Passes the response of an operation to `read`, as [`HttpSession::exchange`] does.
@@ -221,4 +220,23 @@ fn operation_path(operation: &str) -> String {
 
 fn request(path: &str, body: Bytes) -> RepeatableRequest<'_> {
     RepeatableRequest::safe(Method::POST, path, TIMEOUT).with_body("application/json", body)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_that_would_remove_points_without_a_copy_is_refused() {
+        let complete = serde_json::to_value(MigrationStatus::default()).unwrap();
+        MigrationStatus::from_json(complete.clone()).unwrap();
+
+        for member in ["holds_back_removals", "source_marks"] {
+            let mut response = complete.clone();
+            response.as_object_mut().unwrap().remove(member).unwrap();
+
+            let message = MigrationStatus::from_json(response).unwrap_err();
+            assert!(message.contains("upgrade the node"), "{message}");
+        }
+    }
 }

@@ -12,9 +12,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use client::connection::{ConnectionError, HttpResponse, HttpSession};
 use client::output::{CommandError, escape_line, warn};
-use migration_protocol::{
-    MigrationStatus, Removal, RemovalCause, RemovedLine, SyncRequest, SyncResponse, is_shorter,
-};
+use migration_protocol::{Removal, RemovalCause, RemovedLine, SyncRequest, SyncResponse};
 use parking_lot::Mutex;
 
 pub use self::file::SavedFile;
@@ -27,7 +25,6 @@ use super::node_api::{NodeApi, TIMEOUT};
 const DEFAULT_DIRECTORY: &str = "removed";
 /// The value of the option with which nothing is saved.
 const NO_DIRECTORY: &str = "none";
-const OLD_NODE: &str = "the node is too old to send them, so upgrade it";
 const SILENT_MEMBER: &str = "a member of the cluster has not delivered its writes, and may have points that this node \
     lacks; repeat the command when `hyperbytedb cluster status --wait-equal 60` succeeds";
 
@@ -133,16 +130,8 @@ impl PointRemover {
         &self,
         api: &mut NodeApi,
         request: &mut SyncRequest,
-        status: &MigrationStatus,
     ) -> Result<SyncResponse, CommandError> {
         if self.directory.is_some() {
-            if !status.holds_back_removals
-                && let Some(database) = find_shrinking_database(request, status)
-            {
-                let policy = format!("{database:?}");
-                let reason = OLD_NODE.to_string();
-                return Err(SaveError::Read { policy, reason }.into());
-            }
             request.saved_removals = Some(Vec::new());
         }
 
@@ -257,35 +246,6 @@ fn count_files(directory: &Path) -> usize {
         .count()
 }
 
-/// A database of which the request would drop or shorten a policy. Only needed for a node that does not say so.
-fn find_shrinking_database<'a>(
-    request: &SyncRequest,
-    status: &'a MigrationStatus,
-) -> Option<&'a str> {
-    let mut copies = status
-        .linked_databases()
-        .filter(|(source_name, ..)| *source_name != PROBE_DATABASE);
-    let shrinking = copies.find(|(_, name, copy)| {
-        let Some(source) = request.databases.iter().find(|source| source.name == *name) else {
-            return request.removed_databases.iter().any(|other| other == name);
-        };
-
-        copy.policies
-            .iter()
-            .filter(|(name, policy)| {
-                policy.is_migrated && request.policy.as_ref().is_none_or(|only| only == *name)
-            })
-            .any(|(name, policy)| {
-                let original = source.policies.iter().find(|(other, _)| other == name);
-                original.is_none_or(|(_, options)| {
-                    !policy.has_client_duration
-                        && is_shorter(options.duration_ns.unwrap_or(0), policy.duration_ns)
-                })
-            })
-    });
-    shrinking.map(|(_, name, _)| name)
-}
-
 fn policy_name(removal: &Removal) -> String {
     format!("{:?}.{:?}", removal.scope.database, removal.scope.policy)
 }
@@ -335,9 +295,6 @@ fn download(
     file: &mut RemovalFile,
 ) -> Result<Result<(), DownloadError>, ConnectionError> {
     session.refuse_foreign_not_found(response.status, &response.headers)?;
-    if response.status == 404 && response.code.is_none() {
-        return Ok(Err(DownloadError::Read(OLD_NODE.to_string())));
-    }
     let body = session.check_status(response)?;
 
     let mut line = Vec::new();

@@ -184,7 +184,7 @@ impl MigrationRun<'_> {
                 selections,
                 self.replaces_copies,
             ));
-            let response = self.remover.sync(api, &mut request, &status)?;
+            let response = self.remover.sync(api, &mut request)?;
             let run = response
                 .run
                 .ok_or("the node did not start the migration run")?;
@@ -266,9 +266,6 @@ impl MigrationRun<'_> {
             return Ok(Vec::new());
         };
         let status = api.status(None)?;
-        if !status.knows_organization {
-            return Err("the node is too old to take an InfluxDB 2.x: upgrade it".into());
-        }
         Ok(v2.describe(selection, &status).notes)
     }
 

@@ -1,9 +1,9 @@
 //! Decides whether `cluster status --wait-equal` may succeed, and says what keeps it from doing so.
 
+use client::connection::ConnectionError;
 use proto::member::MemberState;
 use proto::routes::{
-    ComparisonState, Leader, Metrics, NodeList, NodeState, PeerComparison, RaftRole, Replicas,
-    ReportedMemberState,
+    ComparisonState, Metrics, NodeState, PeerComparison, RaftCheck, Replicas, ReportedMemberState,
 };
 
 /// A comparison of the data, with the facts that it alone does not show.
@@ -14,18 +14,34 @@ pub struct Comparison {
     /// Describes the nodes that are outside the cluster, or on their way out. They may lack data, even if the
     /// comparison found no difference.
     pub not_members: Vec<String>,
-    /// Why stopping a node could leave the others without a leader, or without a change that was committed.
-    raft_problems: Vec<String>,
+    /// Its problems say why stopping a node could leave the others without a leader, or without a committed change.
+    pub raft: RaftCheck,
 }
 
 impl Comparison {
-    pub fn new(replicas: Replicas, metrics: &Metrics, raft_problems: Vec<String>) -> Self {
-        Self {
+    /// `replicas` must be the response to a request with `flush=true`.
+    ///
+    /// # Errors
+    /// When a response lacks a check. Operators stop nodes on the strength of the result, so it must not count as passed.
+    pub fn new(replicas: Replicas, metrics: &Metrics) -> Result<Self, ConnectionError> {
+        let (Some(_), Some(raft), Some(member_state)) = (
+            &replicas.as_of,
+            replicas.raft.clone(),
+            &metrics.member_state,
+        ) else {
+            return Err(ConnectionError::Rejected(
+                "the node is too old for this command to check the cluster: upgrade the node, both its database and its \
+                 replicator"
+                    .to_string(),
+            ));
+        };
+
+        Ok(Self {
             replicas,
             syncing: syncing_nodes(metrics),
-            not_members: nodes_outside(metrics),
-            raft_problems,
-        }
+            not_members: nodes_outside(metrics, member_state),
+            raft,
+        })
     }
 
     /// Returns true if all data was compared and is the same, new writes can be delivered, and all nodes vote.
@@ -33,7 +49,7 @@ impl Comparison {
     pub fn is_settled(&self) -> bool {
         self.syncing.is_empty()
             && self.not_members.is_empty()
-            && self.raft_problems.is_empty()
+            && self.raft.problems.is_empty()
             && self.replicas.missing.is_empty()
             && self.replicas.peers.iter().all(is_equal)
     }
@@ -59,30 +75,11 @@ impl Comparison {
                 self.replicas.missing
             ));
         }
-        lines.extend(self.raft_problems.iter().cloned());
+        lines.extend(self.raft.problems.iter().cloned());
         lines.extend(self.replicas.peers.iter().flat_map(describe_peer));
 
         lines.into_iter().map(|line| line + "\n").collect()
     }
-}
-
-/// As much as a node can tell that does not check Raft by itself. It knows a voter only by its address.
-pub fn raft_problems_of_earlier_release(leader: &Leader, list: &NodeList) -> Vec<String> {
-    let mut problems = Vec::new();
-    if leader.leader_addr.is_none() {
-        problems.push("no leader is known".to_string());
-    }
-    for node in list
-        .nodes
-        .iter()
-        .filter(|node| node.raft != RaftRole::Voter)
-    {
-        problems.push(format!(
-            "{}: cannot vote until the leader has admitted it",
-            node.addr
-        ));
-    }
-    problems
 }
 
 fn is_equal(peer: &PeerComparison) -> bool {
@@ -100,7 +97,7 @@ fn syncing_nodes(metrics: &Metrics) -> Vec<String> {
         .collect()
 }
 
-fn nodes_outside(metrics: &Metrics) -> Vec<String> {
+fn nodes_outside(metrics: &Metrics, member_state: &ReportedMemberState) -> Vec<String> {
     let mut outside: Vec<String> = metrics
         .peers
         .iter()
@@ -108,12 +105,9 @@ fn nodes_outside(metrics: &Metrics) -> Vec<String> {
         .map(|peer| format!("{}: {}", peer.addr, peer.state))
         .collect();
 
-    let addr = &metrics.node_addr;
-    match &metrics.member_state {
-        Some(ReportedMemberState::Known(MemberState::Member | MemberState::Syncing)) => {}
-        Some(state) => outside.push(format!("{addr}: {state}")),
-        None if is_outside(&metrics.state) => outside.push(format!("{addr}: {}", metrics.state)),
-        None => {}
+    match member_state {
+        ReportedMemberState::Known(MemberState::Member | MemberState::Syncing) => {}
+        state => outside.push(format!("{}: {state}", metrics.node_addr)),
     }
     outside
 }
@@ -174,7 +168,7 @@ mod tests {
     use crate::cluster::status::tests::healthy_metrics;
 
     fn replicas(state: &str, busy_hours: u64, error: &str) -> Replicas {
-        let replicas = json!({ "schema_index": 1, "peers": [{
+        let replicas = json!({ "schema_index": 1, "as_of": "1", "raft": { "committed_index": 1, "problems": [] }, "peers": [{
             "node_id": 2, "addr": "b:1", "state": state, "error": error, "measurements": 1, "busy_hours": busy_hours,
             "differing": [{ "day": "2026-01-02", "database": "d", "policy": "p", "measurement": "m",
                 "values_here": 1, "values_there": 2 }],
@@ -184,25 +178,37 @@ mod tests {
     }
 
     fn compare(replicas: Replicas, metrics: &Metrics) -> Comparison {
-        Comparison::new(replicas, metrics, Vec::new())
+        Comparison::new(replicas, metrics).unwrap()
     }
 
     #[test]
-    fn node_of_an_earlier_release_settles_only_with_a_leader_and_voters() {
-        let is_settled = |leader_addr: Option<&str>, raft: &str| {
-            let leader = json!({ "leader_addr": leader_addr, "this_node_id": 1, "is_leader": false, "term": 1 });
-            let list = json!({ "nodes": [{ "node_id": 2, "addr": "b:1", "replicator_addr": "b:2", "state": "active",
-                "self": false, "last_heartbeat": 1, "raft": raft, "db_id": "1" }] });
-            let problems = raft_problems_of_earlier_release(
-                &serde_json::from_value(leader).unwrap(),
-                &serde_json::from_value(list).unwrap(),
-            );
-            Comparison::new(replicas("equal", 0, ""), &healthy_metrics(), problems).is_settled()
-        };
+    fn node_that_leaves_out_a_check_is_refused() {
+        let omissions: [fn(&mut Replicas, &mut Metrics); 3] = [
+            |replicas, _| replicas.raft = None,
+            |replicas, _| replicas.as_of = None,
+            |_, metrics| metrics.member_state = None,
+        ];
+        for omit in omissions {
+            let mut replicas = replicas("equal", 0, "");
+            let mut metrics = healthy_metrics();
+            omit(&mut replicas, &mut metrics);
 
-        assert!(is_settled(Some("b:1"), "voter"));
-        assert!(!is_settled(None, "voter"));
-        assert!(!is_settled(Some("b:1"), "learner"));
+            let error = Comparison::new(replicas, &metrics).err().unwrap();
+            assert!(error.to_string().contains("upgrade the node"), "{error}");
+        }
+    }
+
+    #[test]
+    fn problem_of_raft_keeps_equal_data_from_settling() {
+        let mut replicas = replicas("equal", 0, "");
+        replicas.raft = Some(RaftCheck {
+            committed_index: 0,
+            problems: vec!["no leader is known".into()],
+        });
+
+        let comparison = compare(replicas, &healthy_metrics());
+        assert!(!comparison.is_settled());
+        assert!(comparison.to_text().starts_with("no leader is known\n"));
     }
 
     #[test]

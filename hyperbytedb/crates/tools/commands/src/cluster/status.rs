@@ -82,7 +82,7 @@ pub(super) mod tests {
     pub fn healthy_metrics() -> Metrics {
         let metrics = json!({
             "mode": "master-master", "node_id": 1, "node_addr": "a:1", "state": "active", "replicator": "up",
-            "membership_version": 1, "schema_index": 1, "clock_offset_ms": 0, "degraded": [], "peer_count": 1,
+            "member_state": "member", "membership_version": 1, "schema_index": 1, "clock_offset_ms": 0, "degraded": [], "peer_count": 1,
             "peers": [{ "node_id": 2, "addr": "b:1", "state": "active", "lag_entries": 7, "lag_bytes": 70,
                 "lag_seconds": 1.26, "hint_bytes": 99, "hint_age_seconds": 0, "clock_offset_ms": 3, "error": "" }],
         });

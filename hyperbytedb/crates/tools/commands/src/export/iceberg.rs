@@ -14,7 +14,7 @@ use iceberg::{
 use ownership::Mark;
 use serde::de::DeserializeOwned;
 
-use super::session::ExportSession;
+use super::session::{ExportSession, parse_response};
 use super::{ExportCommand, describe_changes, mark_parameter, read_export};
 use crate::store::{FileStore, open_destination};
 
@@ -99,7 +99,7 @@ impl HttpSource {
     fn get_json<T: DeserializeOwned>(&mut self, parameters: &str) -> Result<T, IcebergError> {
         let body = self.get(parameters)?;
         let json = self.0.http.read_to_end(body).map_err(node_error)?;
-        serde_json::from_slice(&json).map_err(|error| IcebergError::Node(error.into()))
+        parse_response(&json).map_err(|error| IcebergError::NodeUnavailable(error.into()))
     }
 }
 
@@ -157,5 +157,26 @@ fn node_error(error: ConnectionError) -> IcebergError {
             IcebergError::NodeUnavailable(error.into())
         }
         _ => IcebergError::Node(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn node_that_does_not_send_its_history_is_refused() {
+        let mut listing = json!({
+            "origin": "a", "measurement": null, "databases": [], "warned_days": [], "now_ns": 1, "is_clock_trusted": true,
+        });
+        let error = parse_response::<TableListing>(listing.to_string().as_bytes()).unwrap_err();
+        assert!(error.to_string().contains("upgrade the node"), "{error}");
+
+        listing["history"] = json!({
+            "writer": { "origin": "a", "db_id": "a", "mark": "1" }, "knows_mark": true, "runs_in_cluster": false,
+        });
+        parse_response::<TableListing>(listing.to_string().as_bytes()).unwrap();
     }
 }

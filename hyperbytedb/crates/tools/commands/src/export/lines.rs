@@ -24,7 +24,7 @@ pub(super) fn write_line_protocol(command: &ExportCommand) -> Result<(), Command
     let mut lines = WholeLines::default();
     let outcome = download(command, &mut lines, &mut out);
 
-    // Only a node of an earlier release also breaks the connection after its account of a failure.
+    // The connection may break after the node's account of a failure, which says more than the broken connection.
     if let Some(notice) = lines.failure_notice {
         out.break_off("");
         return Err(notice.into());

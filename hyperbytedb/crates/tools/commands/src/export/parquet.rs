@@ -156,13 +156,8 @@ impl ExportCommand {
     fn fetch_expiry_cutoff(
         &self,
         session: &mut ExportSession,
-        listing: &NodeListing,
         file: &DayFile,
     ) -> Result<Option<i64>, CommandError> {
-        // Nodes that run an older release do not report the cutoff.
-        if listing.expired_before.is_none() {
-            return Ok(None);
-        }
         let database = encode_parameter(self.database());
         let path = format!("/api/v1/export?format=expiry&db={database}");
         let by_policy: BTreeMap<String, i64> = session.get_json(&path)?;
@@ -416,10 +411,7 @@ impl<'a> ExportRun<'a> {
 
             if self.files.contains_key(key) {
                 // Fetch the cutoff after the download, because more points may have expired since the listing.
-                if let Some(before_ns) =
-                    self.command
-                        .fetch_expiry_cutoff(session, self.listing, &file)?
-                {
+                if let Some(before_ns) = self.command.fetch_expiry_cutoff(session, &file)? {
                     self.state
                         .record_node_expiry(self.listing, &file, before_ns);
                 }

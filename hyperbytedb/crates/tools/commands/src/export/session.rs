@@ -42,6 +42,18 @@ struct WritesUndelivered {
     nodes: String,
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the export has stopped, because it cannot read a response ({0}): check --url, or upgrade the node if it is older \
+     than this command"
+)]
+pub struct UnreadableResponse(serde_json::Error);
+
+/// Reads a JSON response of `/api/v1/export`. A node that is too old leaves out required members, and is refused here.
+pub fn parse_response<T: DeserializeOwned>(json: &[u8]) -> Result<T, UnreadableResponse> {
+    serde_json::from_slice(json).map_err(UnreadableResponse)
+}
+
 /// The response to `format=wait`.
 #[derive(Deserialize)]
 struct WaitOutcome {
@@ -56,7 +68,7 @@ pub fn undelivered_from(session: &mut HttpSession) -> Result<Option<String>, Com
     Ok(outcome.undelivered_from)
 }
 
-/// How a response names its node. An earlier release sends neither header.
+/// How a response names its node. A proxy may strip both headers.
 #[derive(Clone, PartialEq, Eq)]
 struct NodeHeaders {
     catalog_id: Option<HeaderValue>,
@@ -108,10 +120,10 @@ impl ExportSession {
 
     pub fn get_json<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, CommandError> {
         let body = self.get(path)?;
-        Ok(serde_json::from_slice(&self.http.read_to_end(body)?)?)
+        Ok(parse_response(&self.http.read_to_end(body)?)?)
     }
 
-    /// Returns true if the node that has answered is in a cluster, and its release has `format=wait`.
+    /// Returns true if the node that has answered is in a cluster.
     pub fn can_wait_for_peers(&self) -> bool {
         self.node
             .as_ref()

@@ -162,7 +162,7 @@ fn check_no_open_migration(node: &NodeTarget) -> Result<(), CommandError> {
         Some(&serde_json::to_value(StatusRequest::default())?),
         import::STATEMENT_TIMEOUT,
     )?;
-    if serde_json::from_value::<MigrationStatus>(status)?.is_open() {
+    if MigrationStatus::from_json(status)?.is_open() {
         return Err(
             "a migration is open on the node; end it with `hyperbytedb migrate finish` or \
                     `hyperbytedb migrate cancel` first"

@@ -94,14 +94,11 @@ impl V2Source<'_> {
         for (id, dashboard) in self.dashboards(selection, &mut notes) {
             let name = &dashboard.name;
             let note = match api.store_dashboard(id, &dashboard) {
-                Ok(Some(MigrationOutcome::Stored | MigrationOutcome::Unchanged)) => continue,
-                Ok(Some(MigrationOutcome::EditedHere)) => {
+                Ok(MigrationOutcome::Stored | MigrationOutcome::Unchanged) => continue,
+                Ok(MigrationOutcome::EditedHere) => {
                     "was edited on the node, which keeps its own version"
                 }
-                Ok(Some(MigrationOutcome::DeletedHere)) => {
-                    "was deleted on the node, and stays deleted"
-                }
-                Ok(None) => "stays behind, because the node is too old for dashboards",
+                Ok(MigrationOutcome::DeletedHere) => "was deleted on the node, and stays deleted",
                 Err(error) if error.is::<TooLarge>() => {
                     "stays behind, because the node or a proxy refuses a request of its size"
                 }

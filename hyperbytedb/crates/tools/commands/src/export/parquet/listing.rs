@@ -6,35 +6,22 @@ use export_formats::{MeasurementColumns, PolicyLifetime, WarnedTime};
 use points::calendar::DAY_NS;
 use serde::Deserialize;
 
-use super::day::{DayFile, day_range};
+use super::day::DayFile;
 
-/// The response to `format=days`.
-#[derive(Default, Deserialize)]
+/// The response to `format=days`. No member has a default, because a run would then remove points that it must keep.
+#[derive(Deserialize)]
 pub struct NodeListing {
     /// The creation version of the database.
     pub created: u64,
     pub days: Vec<ListedDay>,
-    /// For each retention policy, the first date whose points are still retained.
-    #[serde(rename = "kept_since")]
-    pub retained_since: BTreeMap<String, Option<String>>,
-    /// Nodes that run an older release do not send this field.
-    #[serde(default)]
     pub measurements: Vec<MeasurementColumns>,
-    /// For each retention policy, the time in nanoseconds before which points may have expired. Nodes that run an older
-    /// release do not send this field.
-    pub expired_before: Option<BTreeMap<String, i64>>,
+    /// For each retention policy, the time in nanoseconds before which points may have expired.
+    pub expired_before: BTreeMap<String, i64>,
     /// The node's clock is far ahead, so `expired_before` may move back.
-    #[serde(default)]
     pub is_clock_suspect: bool,
-    #[serde(default)]
     pub policies: BTreeMap<String, PolicyLifetime>,
     /// The database has measurements, but not the selected one.
-    #[serde(default)]
     pub unknown_measurement: bool,
-    /// False for nodes that run an older release.
-    #[serde(default)]
-    pub has_history: bool,
-    #[serde(default)]
     pub warned_times: Vec<WarnedTime>,
 }
 
@@ -91,10 +78,32 @@ impl NodeListing {
 
     /// The time before which points of a policy may have expired, in nanoseconds.
     pub fn expired_before(&self, policy: &str) -> Option<i64> {
-        if let Some(by_policy) = &self.expired_before {
-            return by_policy.get(policy).copied();
+        self.expired_before.get(policy).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::export::session::parse_response;
+
+    #[test]
+    fn node_that_leaves_out_a_member_is_refused() {
+        let parse = |listing: &Value| parse_response::<NodeListing>(listing.to_string().as_bytes());
+        let complete = json!({
+            "created": 1, "days": [], "measurements": [], "expired_before": {}, "is_clock_suspect": false,
+            "policies": {}, "unknown_measurement": false, "warned_times": [],
+        });
+        parse(&complete).unwrap();
+
+        for member in complete.as_object().unwrap().keys() {
+            let mut listing = complete.clone();
+            listing.as_object_mut().unwrap().remove(member);
+
+            let error = parse(&listing).err().unwrap();
+            assert!(error.to_string().contains("upgrade the node"), "{error}");
         }
-        let (_, end) = day_range(self.retained_since.get(policy)?.as_ref()?);
-        Some(end)
     }
 }

@@ -22,8 +22,7 @@ pub struct Refused(Refusal);
 pub struct Claim {
     /// The key in [`ExportState::writers`].
     key: String,
-    /// `None` for a node that runs an earlier release.
-    request_path: Option<String>,
+    request_path: String,
     /// The node's latest answer. The state gets it only with a change, so that an idle clone locks nobody out.
     writer: Option<Writer>,
     /// Another member may have written the files last, with points that have yet to reach this node.
@@ -44,9 +43,8 @@ impl Claim {
             0 => format!("0 {}", command.database()),
             created => created.to_string(),
         };
-        let path = || format!("{}&format=history", command.request_path());
         let mut claim = Self {
-            request_path: listing.has_history.then(path),
+            request_path: format!("{}&format=history", command.request_path()),
             writer: state.writers.get(&key).cloned(),
             key,
             may_follow_peer: false,
@@ -81,16 +79,13 @@ impl Claim {
     }
 
     fn ask(&mut self, session: &mut ExportSession, take_over: bool) -> Result<Basis, CommandError> {
-        let mut history: Option<NodeHistory> = None;
-        if let Some(path) = &self.request_path {
-            let mark = mark_parameter(self.writer.as_ref().map(|writer| writer.mark));
-            history = Some(session.get_json(&format!("{path}{mark}"))?);
-        }
+        let mark = mark_parameter(self.writer.as_ref().map(|writer| writer.mark));
+        let history: NodeHistory = session.get_json(&format!("{}{mark}", self.request_path))?;
 
-        // The caller has compared the database's creation version, which is the only id of earlier exports.
-        let verdict = may_change(self.writer.as_ref(), history.as_ref(), true, take_over);
+        // The caller has compared the database's creation version, which is the only id of an export without a mark.
+        let verdict = may_change(self.writer.as_ref(), &history, true, take_over);
         let basis = verdict.map_err(Refused)?;
-        self.writer = basis.next_writer(self.writer.take(), history);
+        self.writer = Some(history.writer);
         Ok(basis)
     }
 

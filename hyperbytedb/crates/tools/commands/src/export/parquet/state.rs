@@ -19,7 +19,9 @@ const STATE_KEY: &str = "_export.json";
 /// The contents of an export location.
 #[derive(Default, Serialize, Deserialize)]
 pub struct ExportState {
-    /// The `--timestamps` of the last export. Only older releases read this field, and they fail without it.
+    /// The `--timestamps` of the last export. Nothing reads it, but the previous release fails without it. It goes with
+    /// the next release.
+    #[serde(default)]
     pub timestamps: String,
     /// The exported days by key, each with the fingerprint of its points at export time (empty if unknown).
     pub days: BTreeMap<String, String>,

@@ -275,13 +275,10 @@ fn apply_variable(call: &Call<'_>, variable: &Value) -> Result<Applied> {
 }
 
 /// An unused variable that the node rejects does not fail a command whose purpose is something else, since a token for buckets
-/// and a node of an earlier release reject them all.
+/// may store none.
 fn report_unstored(plan: &Plan, variable: &Value, error: &CommandError) -> Applied {
     let name = variable_name(variable);
-    let mut cause = error.to_string();
-    if cause.contains("it has no dashboard") {
-        cause = "the node stores no variables until it is upgraded".to_string();
-    }
+    let cause = error.to_string();
 
     let has_only_variables =
         plan.dashboards.is_empty() && plan.buckets.is_empty() && plan.tasks.is_empty();

@@ -77,12 +77,7 @@ fn export_all(call: &Call<'_>) -> Result {
     let mut variables = Vec::new();
     if kinds.contains(&"Variable") {
         let path = in_organization(&format!("{DASHBOARDS}/variables"));
-        variables = match call.get::<VariableList>(&path) {
-            Ok(list) => list.variables,
-            // A node of an earlier release takes the last word of the path for an id, and has only the variables of dashboards.
-            Err(error) if error.to_string().contains("id must have a length") => Vec::new(),
-            Err(error) => return Err(error),
-        };
+        variables = call.get::<VariableList>(&path)?.variables;
     }
     let mut dashboards = Vec::new();
     if kinds.contains(&"Dashboard") || kinds.contains(&"Variable") {
