@@ -29,6 +29,19 @@ fn config_keys() -> Vec<String> {
     keys
 }
 
+/// The keys that a node still accepts, although `config show` does not print them.
+fn obsolete_keys() -> Vec<String> {
+    let path = process_tests::tests_path("../docs/reference/configuration.md");
+    let page = fs::read_to_string(path).expect("a file of the repository");
+    let (_, list) = page
+        .split_once("## Obsolete keys\n")
+        .expect("the section on obsolete keys");
+    list.lines()
+        .filter_map(|line| line.strip_prefix("- `")?.strip_suffix('`'))
+        .map(str::to_string)
+        .collect()
+}
+
 /// The files in a directory with one of the given extensions.
 fn collect_files(directory: &Path, extensions: &[&str], files: &mut Vec<PathBuf>) {
     let entries =
@@ -114,7 +127,7 @@ fn find_keys<'a>(text: &'a str, sections: &BTreeSet<&str>) -> Vec<&'a str> {
 
 #[test]
 fn mentioned_config_keys_exist() {
-    let keys = config_keys();
+    let keys = [config_keys(), obsolete_keys()].concat();
     let sections: BTreeSet<&str> = keys
         .iter()
         .filter_map(|key| key.split('.').next())
