@@ -11,7 +11,6 @@ mod figures;
 mod messages;
 mod migration;
 mod monitoring;
-mod moved;
 mod proxies;
 mod readme;
 mod repairs;
