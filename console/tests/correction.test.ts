@@ -152,7 +152,7 @@ test('a shell passes random names and statements to the command unchanged', () =
 test('the text before a removal names the readings and their sensor, and only the consequences that apply', () => {
   const series = { measurement: 'air', tags: { room: 'hall' } }
   const readings = [1n, 2n].map((time) => ({ series, field: 'v', time, content: '85' }))
-  const table = { measurement: 'air', mayHaveRollUps: false, hasRaisedFormat: true }
+  const table = { measurement: 'air', mayHaveRollUps: false }
   const plain =
     'This removes only 2 readings of “air” (room=hall) from the database “home”. You can then undo that on this page.'
 

@@ -16,7 +16,6 @@ export interface ChartTable extends TableDescription {
   bucket: Bucket
   /** The policy under which InfluxQL finds this bucket, in the chart's database. */
   queriedPolicy: string
-  hasRaisedFormat: boolean
   mayHaveRollUps: boolean
 }
 
@@ -44,7 +43,7 @@ async function ownNames({ bucketID }: Mapping, signal: AbortSignal): Promise<Nam
 export async function findTable(scope: ChartScope, signal: AbortSignal): Promise<ChartTable> {
   const chartMapping = scope.usesMappings ? await findMapping(scope, signal) : undefined
   const names = chartMapping ? await ownNames(chartMapping, signal) : scope
-  const { policies, obstacle, has_raised_format } = await describeDatabase(names.database, signal)
+  const { policies, obstacle } = await describeDatabase(names.database, signal)
   if (obstacle) throw new Error(obstacle)
 
   const policy = policies.find(({ name, is_default }) => (names.policy ? name === names.policy : is_default))
@@ -61,7 +60,7 @@ export async function findTable(scope: ChartScope, signal: AbortSignal): Promise
 
   const queriedPolicy = chartMapping?.retention_policy ?? policy.name
   const mayHaveRollUps = await mayBeRolledUp(bucket.database, signal)
-  return { ...table, bucket, queriedPolicy, hasRaisedFormat: has_raised_format, mayHaveRollUps }
+  return { ...table, bucket, queriedPolicy, mayHaveRollUps }
 }
 
 /** Whether a continuous query or a task that writes may read the database. If that is not known, one may. */

@@ -27,7 +27,7 @@ export function outcomeText(verb: 'Removed' | 'Restored', counts: Counts, subjec
 
 /** Says what goes and how it comes back, and then only those consequences that apply. */
 export function removalLead(
-  table: Pick<ChartTable, 'measurement' | 'mayHaveRollUps' | 'hasRaisedFormat'>,
+  table: Pick<ChartTable, 'measurement' | 'mayHaveRollUps'>,
   readings: Reading[],
   database: string,
 ): string {
@@ -39,7 +39,6 @@ export function removalLead(
     `This removes only ${counted(readings.length, 'reading')} of ${subject} from the database ${database}.`,
     'You can then undo that on this page.',
     table.mayHaveRollUps && 'Roll-ups that were already computed do not change.',
-    !table.hasRaisedFormat && 'After its first removal, the node cannot go back to a release that lacks this feature.',
   ]
     .filter(Boolean)
     .join(' ')

@@ -11,7 +11,6 @@ export interface TableDescription {
 
 export interface DatabaseDescription {
   policies: { name: string; id: string; is_default: boolean; tables: TableDescription[] }[]
-  has_raised_format: boolean
   /** Why the node would refuse every step. */
   obstacle: string | null
 }

@@ -124,7 +124,7 @@ fn preview_describes_twenty_series_counts_all_and_changes_nothing() {
     );
     assert_eq!(preview.matches("it loses v=85.0").count(), 20, "{preview}");
     assert!(preview.contains("and 5 more series"), "{preview}");
-    assert!(preview.contains("raises the catalog's format"), "{preview}");
+    assert!(!preview.contains("format"), "{preview}");
     home.assert_values(&lines);
 }
 
@@ -160,7 +160,7 @@ fn skipped_point_is_named_so_that_the_others_are_not_multiplied_again() {
 }
 
 #[test]
-fn advised_undo_restores_the_points_from_any_directory_and_the_format_is_mentioned_only_once() {
+fn advised_undo_restores_the_points_from_any_directory() {
     let lines = "m v=85,w=1i 1\nm v=20,w=2i 2";
     let home = Home::new(lines);
 
@@ -168,9 +168,16 @@ fn advised_undo_restores_the_points_from_any_directory_and_the_format_is_mention
     home.assert_values("m v=20,w=2i 2");
     advice::follow(&output, "hyperbytedb correct");
     home.assert_values(lines);
+}
 
-    let preview = tools::run(&mut home.correct("DELETE FROM m WHERE v = 85", &[]));
-    assert!(!preview.contains("format"), "{preview}");
+#[test]
+fn undo_file_is_sealed_with_format_2_although_no_point_moves_in_time() {
+    let home = Home::new("m v=85 1");
+
+    home.apply("DELETE FROM m WHERE v = 85", "undo");
+
+    let file = std::fs::read(home.sandbox.path().join("undo")).unwrap();
+    assert!(file.starts_with(b"hyperbytedb undo\x02\0\0\0\x01"));
 }
 
 #[test]

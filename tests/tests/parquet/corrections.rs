@@ -156,10 +156,15 @@ fn assert_exports_agree(sandbox: &Sandbox, node: &Node, duckdb: &mut QueryEngine
 }
 
 /// Restores a backup, and recovers from the mirror. Returns the recovered node.
-fn assert_copies_agree(sandbox: &Sandbox, node: Node, mirror: &MirrorObjects, format: u64) -> Node {
+fn assert_copies_agree(
+    sandbox: &Sandbox,
+    node: Node,
+    mirror: &MirrorObjects,
+    is_purged: bool,
+) -> Node {
     let backup = sandbox
         .path()
-        .join(format!("backup-{format}"))
+        .join(format!("backup-{is_purged}"))
         .display()
         .to_string();
     run(sandbox, &node, &["backup", "--to", &backup]);
@@ -169,8 +174,9 @@ fn assert_copies_agree(sandbox: &Sandbox, node: Node, mirror: &MirrorObjects, fo
     assert_answers_agree(&restored.start());
 
     mirror.wait_until_equal_to(sandbox, node.client());
-    wait::until("the manifest's format", Duration::from_secs(60), || {
-        (mirror.manifest()["format"] == format).then_some(())
+    wait::until("the manifest's tombstones", Duration::from_secs(60), || {
+        let has_none = mirror.manifest()["tombstones"].as_array()?.is_empty();
+        (has_none == is_purged).then_some(())
     });
     node.kill();
     wipe(sandbox.path(), &["data", "wal", "meta"]);
@@ -215,11 +221,11 @@ fn all_readers_and_copies_agree_after_corrections_both_before_and_after_their_pu
     assert_exports_agree(&sandbox, &node, &mut duckdb);
 
     run(&sandbox, &node, &["compact", "--db", "expected", "--wait"]);
-    let node = assert_copies_agree(&sandbox, node, &mirror, 7);
+    let node = assert_copies_agree(&sandbox, node, &mirror, false);
 
     run(&sandbox, &node, &["compact", "--wait"]);
     assert!(get(node.client(), "/metrics").contains("\nhyperbytedb_tombstones 0\n"));
     wait_for_summaries(&node);
     assert_answers_agree(&node);
-    assert_copies_agree(&sandbox, node, &mirror, 1);
+    assert_copies_agree(&sandbox, node, &mirror, true);
 }

@@ -28,12 +28,9 @@ async function stored(node, rp = 'autogen') {
   return text.trim().split('\n').sort()
 }
 
-/** Of the two tests that remove readings, only the first one must be warned of the rollback. */
-async function review(page, node) {
-  const { has_raised_format } = await (await get(node, '/api/v1/correct')).json()
+async function review(page) {
   await button(page, 'Review…').click()
   const lead = await page.getByText('This removes only').textContent()
-  equal(lead.includes('cannot go back'), !has_raised_format)
   equal(lead.includes('Roll-ups'), false)
 }
 
@@ -85,7 +82,7 @@ export function spikes_are_removed_from_a_chart_and_restored_with_all_their_digi
       `/query?${new URLSearchParams({ db: DB })}`,
       new URLSearchParams({ q: `DELETE FROM air WHERE time = ${minutesAgo(50) + 2n}` }),
     )
-    await review(page, node)
+    await review(page)
     await assertAccessible(page, 'remove-readings-review')
     await submit(page, 'Remove 4 readings')
     await notice(page, /Removed 2 readings.*1 reading that somebody has overwritten.*1 .* no longer had/).waitFor()
@@ -135,7 +132,7 @@ export function removal_follows_the_charts_mapping_and_can_be_undone_after_a_los
       await route.abort()
     }
     await page.route(isStep, loseResponse, { times: 1 })
-    await review(page, node)
+    await review(page)
     await submit(page, 'Remove 100 readings')
     await notice(page, 'It is not known whether the node has removed 100 readings').waitFor()
     deepEqual([await stored(node), await stored(node, 'rollup')], [points, newest.sort()])

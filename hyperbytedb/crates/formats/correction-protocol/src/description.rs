@@ -14,8 +14,11 @@ pub struct DatabaseDescription {
     pub old_names: BTreeMap<String, String>,
     /// Those of all databases, since any of them may read this one.
     pub continuous_queries: Vec<ContinuousQueryDescription>,
+    /// Only the command of the previous release needs it, so it goes with the next release.
+    #[serde(default)]
     pub is_clustered: bool,
-    /// Whether an earlier correction has already raised the catalog's format.
+    /// Always true. Only the command of the previous release needs it, so it goes with the next release.
+    #[serde(default)]
     pub has_raised_format: bool,
     /// What the node can still take, beside the tombstones of corrections that it has not purged yet.
     pub spare: TombstoneCount,

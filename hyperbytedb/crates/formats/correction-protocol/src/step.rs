@@ -170,7 +170,7 @@ pub struct StepReport {
     pub skipped: Vec<usize>,
     /// The indexes of the changes whose points have expired.
     pub expired: Vec<usize>,
-    /// The indexes of the changes whose values had their new contents already. An older node lists none.
+    /// The indexes of the changes whose values had their new contents already.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unchanged: Vec<usize>,
 }

@@ -65,7 +65,7 @@ pub struct Outcome {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unchanged: Vec<usize>,
     pub tally: Tally,
-    /// When the step was made. The files of earlier versions do not say.
+    /// When the step was made. Absent in older files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub time_ns: Option<i64>,
 }
@@ -141,8 +141,6 @@ pub struct Journal {
     end: u64,
     pub header: Option<Header>,
     batches: Vec<(u64, BatchHead)>,
-    /// Whether this command has added a batch that moves points in time.
-    moves_in_time: bool,
     pub extent: Extent,
     /// Empty until the plan is complete. The first is the correction.
     pub runs: Vec<Run>,
@@ -161,7 +159,6 @@ impl Journal {
             end: FIRST_RECORD,
             header: None,
             batches: Vec::new(),
-            moves_in_time: false,
             extent: Extent::default(),
             runs: Vec::new(),
         };
@@ -277,7 +274,6 @@ impl Journal {
             undo_passes: passes(true),
         };
 
-        self.moves_in_time |= batch.moves_in_time();
         let compressed =
             zstd::bulk::compress(&batch.encode(), ZSTD_LEVEL).map_err(|cause| self.error(cause))?;
         self.append(Record::Batch(head), &compressed)
@@ -286,9 +282,7 @@ impl Journal {
     /// Makes the plan durable. From now on, steps may be sent.
     pub fn end_plan(&mut self, extent: Extent) -> Result<()> {
         self.append(Record::Planned(extent), &[])?;
-        self.file
-            .seal(self.moves_in_time)
-            .map_err(|cause| self.error(cause))
+        self.file.seal().map_err(|cause| self.error(cause))
     }
 
     /// Leaves nothing of a plan that has failed.

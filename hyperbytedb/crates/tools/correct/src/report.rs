@@ -201,19 +201,6 @@ pub fn consequences(
     };
 
     let mut notes = Vec::new();
-    if !description.has_raised_format && description.is_clustered && !passes.is_empty() {
-        notes.push(
-            "After its first correction, a cluster cannot be rolled back to a release without corrections, not even \
-             after an undo."
-                .to_string(),
-        );
-    } else if !description.has_raised_format && removes {
-        notes.push(
-            "The first removal raises the catalog's format. The node then cannot be rolled back to a release without \
-             corrections, not even after an undo."
-                .to_string(),
-        );
-    }
     if touches(|policy| policy.has_subscriptions) {
         notes.push(
             "Subscriptions receive nothing of this, so their servers stay as they are.".to_string(),

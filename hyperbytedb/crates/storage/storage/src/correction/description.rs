@@ -19,8 +19,6 @@ pub(crate) fn policy_id(database: &Database, policy: &Policy) -> String {
 }
 
 pub(crate) fn describe_database(state: &EngineState, name: &str) -> Result<DatabaseDescription> {
-    let has_raised_format = state.catalog.has_format_of_corrections()?;
-
     let now_ns = state.clock.now_ns();
     let schema = state.schema.read();
     let database = schema.database(name)?;
@@ -33,7 +31,7 @@ pub(crate) fn describe_database(state: &EngineState, name: &str) -> Result<Datab
         old_names: old_names(database, now_ns),
         continuous_queries: schema.databases.values().flat_map(queries).collect(),
         is_clustered: state.replication.source.is_some(),
-        has_raised_format,
+        has_raised_format: true,
         spare: spare_tombstones(&schema),
         obstacle: schema
             .open_migration()

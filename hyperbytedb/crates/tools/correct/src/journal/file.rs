@@ -13,9 +13,10 @@ use crc32c::crc32c;
 use crate::error::FileError;
 
 const MAGIC: &[u8; 16] = b"hyperbytedb undo";
-const FORMAT: u32 = 1;
-/// Earlier versions would take the batches of a move in time for damaged.
-const FORMAT_WITH_TIME_MOVES: u32 = 2;
+/// The format of a sealed file.
+const FORMAT: u32 = 2;
+/// The format of every file until it is sealed. Older files that move no points in time were sealed with it too.
+const FIRST_FORMAT: u32 = 1;
 /// The place of the only byte that is ever overwritten. It is 1 from the moment when the first step may be sent.
 const SEAL_OFFSET: usize = MAGIC.len() + size_of::<u32>();
 pub const FIRST_RECORD: u64 = SEAL_OFFSET as u64 + 1;
@@ -78,7 +79,7 @@ impl RecordFile {
 
         match prefix.strip_prefix(MAGIC) {
             Some(&[a, b, c, d, _]) => match u32::from_le_bytes([a, b, c, d]) {
-                FORMAT | FORMAT_WITH_TIME_MOVES => self.is_sealed = true,
+                FIRST_FORMAT | FORMAT => self.is_sealed = true,
                 other => return Err(FileError::Format(other)),
             },
             _ => return Err(FileError::Foreign),
@@ -163,7 +164,7 @@ impl RecordFile {
     }
 
     /// Makes the records and the file's name durable, and marks the plan as one that must never be replaced.
-    pub fn seal(&mut self, moves_in_time: bool) -> io::Result<()> {
+    pub fn seal(&mut self) -> io::Result<()> {
         self.sync()?;
         let path = fs::canonicalize(&self.path)?;
         let directory = File::open(path.parent().unwrap_or(&path));
@@ -177,12 +178,7 @@ impl RecordFile {
             outcome => outcome?,
         }
 
-        let format = if moves_in_time {
-            FORMAT_WITH_TIME_MOVES
-        } else {
-            FORMAT
-        };
-        let format_and_seal = [format.to_le_bytes().as_slice(), &[1]].concat();
+        let format_and_seal = [FORMAT.to_le_bytes().as_slice(), &[1]].concat();
         self.file
             .write_all_at(&format_and_seal, MAGIC.len() as u64)?;
         self.is_sealed = true;
@@ -200,5 +196,5 @@ impl RecordFile {
 }
 
 fn unsealed_prefix() -> Vec<u8> {
-    [MAGIC.as_slice(), &FORMAT.to_le_bytes(), &[0]].concat()
+    [MAGIC.as_slice(), &FIRST_FORMAT.to_le_bytes(), &[0]].concat()
 }
