@@ -278,7 +278,7 @@ fn days_with_a_second_type_are_exported_again_into_the_copy_of_an_earlier_releas
     fixture.export(&[]);
     fixture.set_retention_days(30);
 
-    // Earlier releases recorded the same fingerprints, but without the columns of other types.
+    // Older exports have the same fingerprints, but without the columns of other types.
     let state_path = fixture.sandbox.path().join("copy/_export.json");
     let state = fs::read_to_string(&state_path).unwrap();
     fs::write(&state_path, state.replace("+v_boolean ", "")).unwrap();

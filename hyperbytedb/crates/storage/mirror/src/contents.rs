@@ -26,7 +26,7 @@ pub struct BucketContents {
 #[derive(Debug, Clone)]
 struct Fingerprint {
     bytes: u64,
-    /// Empty for files written by earlier versions.
+    /// Empty for older files, which have no checksums.
     crc32c: Vec<u32>,
 }
 

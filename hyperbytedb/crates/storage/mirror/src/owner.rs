@@ -1,8 +1,8 @@
 //! The two objects that say who owns a bucket.
 //!
 //! `owner` holds the id of the owner's catalog. `mark` holds the owner's last beat: its mark, and whether it still runs.
-//! They are separate because earlier releases compare all of `owner`. These releases leave `mark` as it is, so a beat
-//! counts only if it has the owner's id. Deleting `owner` thus gives the bucket to the next node that claims it.
+//! Older mirrors have only `owner`, or a `mark` that a former owner has left, so a beat counts only if it has the
+//! owner's id. Deleting `owner` thus gives the bucket to the next node that claims it.
 //!
 //! A restore creates a catalog with a new id, so it records the owners that it replaces in a file in the node's meta
 //! directory. On its next start, the node takes the bucket over from one of those, and then removes the file. The bucket
@@ -42,7 +42,7 @@ pub(super) struct Beat {
     /// No further beat follows until the next start.
     pub stopped: bool,
     /// Every member of the writer's cluster has all writes from before this time, in nanoseconds since 1970. `None` if
-    /// that was never known, or the writer runs an earlier release.
+    /// that was never known, and absent in older beats.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub complete_until_ns: Option<i64>,
     /// The catalog ids of the peers that had those writes.
@@ -85,7 +85,7 @@ fn corrupt_beat(bucket: &Bucket, error: &serde_json::Error) -> MirrorError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Owner {
     pub catalog_id: String,
-    /// `None` if it runs an earlier release.
+    /// `None` if it has written none, as in older mirrors.
     pub beat: Option<Beat>,
 }
 
@@ -214,7 +214,7 @@ mod tests {
 
     use super::*;
 
-    /// As the last release without `complete_until_ns` has written it.
+    /// An older beat, which has no `complete_until_ns`.
     const EARLIER_BEAT: &str = r#"{"origin":"c","db_id":"a","mark":"0000000000000001","time_ns":5,"interval_ms":1000,"stopped":true}"#;
 
     #[test]

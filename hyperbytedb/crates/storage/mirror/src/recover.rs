@@ -24,7 +24,7 @@ pub enum OwnerEnd {
     Silent {
         since_ns: i64,
     },
-    /// There is no owner, or it runs an earlier release.
+    /// There is no owner, or it has written no beat, as in older mirrors.
     Unknown,
 }
 

@@ -286,7 +286,7 @@ fn download_file(
         )
         .into());
     }
-    // Files written by older releases have no checksums.
+    // Older files have no checksums.
     if !file.crc32c.is_empty() && checksums != file.crc32c {
         return Err(format!("{}: checksum mismatch", file.path).into());
     }
@@ -319,7 +319,7 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
         let backup = StoredBackup::read(store, &name)?;
         for file in backup.manifest.files() {
             let key = backup.file_key(file);
-            // An earlier release may have listed one key with two contents.
+            // Older backups may list one key with two contents.
             if !seen.insert((key.clone(), file.bytes, file.crc32c.clone())) {
                 continue;
             }

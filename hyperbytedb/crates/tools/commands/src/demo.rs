@@ -88,7 +88,7 @@ fn write_sample_data(command: &DemoCommand) -> Result<(), ConnectionError> {
     Ok(())
 }
 
-/// The points are useful without it, so a failure, as on an older node, is only a warning.
+/// The points are useful without it, so a failure is only a warning.
 fn install_dashboard(command: &DemoCommand) {
     let bucket = match command.policy.as_deref() {
         None | Some("") => command.database.clone(),

@@ -432,7 +432,7 @@ impl ImportCommand {
             )
         );
 
-        // The progress files of earlier versions know nothing of these options, so they count only if they are set.
+        // These options are absent in older progress files, so they count only if they are set.
         let mut options = options.replace(", strips_units: false, sheet: None }", " }");
         options.extend(self.csv.sheet.as_deref());
         ProgressFile::open(self.path(), self.database.as_deref(), &options)

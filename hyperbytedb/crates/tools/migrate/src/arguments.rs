@@ -75,7 +75,7 @@ impl MigrationArgs {
     }
 }
 
-/// Earlier versions did not store the options of a run. Selects only what that run is known to have included.
+/// Older state files lack the options of a run. Selects only what that run is known to have included.
 fn infer_arguments(
     report: &MigrationReport,
     endpoints: &Endpoints,

@@ -138,7 +138,7 @@ impl FinishCommand {
                     ));
                     return Ok(());
                 }
-                // The runs were made by an older release, so the node has no record of them.
+                // Only the state file has these runs, because older catalogs have no record of a migration.
                 (None, None) if last_run.endpoints.is_some() => {}
                 _ => {
                     return Err(format!(

@@ -4,7 +4,7 @@
 //! earlier steps have recorded. Every sync records the shards of all databases, whatever it selects, so every sync is
 //! refused until the owner decides. The new shards are recorded only by a step that replaces the whole copy.
 //!
-//! A sync records only some shards of each policy, and earlier releases recorded only the server's newest. So a living
+//! A sync records only some shards of each policy, and older records have only the server's newest. So a living
 //! database can lose all of its recorded ones, for example with `DROP SHARD`. One of its older shards then shows that it
 //! is still the same.
 
@@ -229,7 +229,7 @@ fn explain(
 /// The finite durations that InfluxDB had given a shard's policies at earlier steps.
 ///
 /// A duration that is new may belong to a database that was created again, and then says nothing about the shard. It counts
-/// only if an earlier release has recorded the shard, and the node has a duration of its own.
+/// only if the shard's record is an older one without durations, and the node has a duration of its own.
 fn durations(
     shard: &RecordedShard,
     policies: &[&str],

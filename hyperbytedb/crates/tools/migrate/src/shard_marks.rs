@@ -3,8 +3,8 @@
 //! | Mark | Meaning |
 //! |---|---|
 //! | `shard:DATABASE/ID/START` | The source had this shard. The node tells servers apart by these. |
-//! | `extent:DATABASE/ID/START/END/POLICY` | When that shard expires. Earlier releases did not record it. |
-//! | `duration:DATABASE/ID/START/NANOSECONDS` | A duration that its policy has had meanwhile. Earlier releases did not record it. |
+//! | `extent:DATABASE/ID/START/END/POLICY` | When that shard expires. Absent in older records. |
+//! | `duration:DATABASE/ID/START/NANOSECONDS` | A duration that its policy has had meanwhile. Absent in older records. |
 //! | `released:DATABASE/ID/START` | The shard is gone, and its copy needs no protection any more. |
 
 use std::cmp::Reverse;

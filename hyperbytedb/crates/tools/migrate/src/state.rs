@@ -72,7 +72,7 @@ pub struct Endpoints {
     /// The selected time range, in nanoseconds since 1970.
     pub start: Option<i64>,
     pub end: Option<i64>,
-    /// The options for the source and the selection. Empty in files written by earlier versions.
+    /// The options for the source and the selection. Empty in older files.
     #[serde(default)]
     pub arguments: Vec<String>,
     /// The value of `--save-removed`.
@@ -126,7 +126,7 @@ pub struct ValueDifference {
     /// A measurement, or a field of a series.
     #[serde(rename = "what")]
     pub subject: String,
-    /// `None` in files written by earlier versions.
+    /// `None` in older files.
     pub outcome: Option<ValueOutcome>,
     /// The number of differing values in InfluxDB and on the node.
     #[serde(rename = "values_there")]
@@ -195,7 +195,7 @@ impl MigrationReport {
             ReportEntry::Postponed(statements) => self.postponed = statements,
             ReportEntry::Copied(shard) => self.shards.push(shard),
             ReportEntry::Verified(new) => {
-                // Earlier versions appended the results of each run.
+                // Older files list the results of every run, of which the last counts.
                 self.policies
                     .retain(|old| (&old.database, &old.policy) != (&new.database, &new.policy));
                 self.policies.push(new);

@@ -9,7 +9,7 @@ use crate::functions::Reach;
 /// Checks that a `SELECT` can be that of a continuous query. As in InfluxDB, an ordinary statement is accepted even if
 /// its runs will fail.
 ///
-/// This is no part of parsing, because earlier versions have stored queries that it refuses, which must stay readable.
+/// This is no part of parsing, because older catalogs may contain queries that it refuses, which must stay readable.
 ///
 /// # Errors
 /// When the statement follows series and is invalid or could store wrong totals, or when a subquery follows series.

@@ -21,7 +21,7 @@ pub fn prune_backups(
     keep: usize,
 ) -> Result<(), CommandError> {
     let newest = &just_made.manifest;
-    // Manifests written by older releases have no catalog id, and match any node.
+    // Older manifests have no catalog id, and match any node.
     let has_same_scope = |other: &Manifest| {
         [newest.lineage(), CatalogId::UNKNOWN].contains(&other.lineage())
             && other.database == newest.database

@@ -1,7 +1,7 @@
 //! Decides which files of a backup the location has already.
 //!
 //! A name and a length are not enough. A node that was reset to a snapshot, or a clone, can give a new file the name of
-//! a stored one if its clock is wrong or it ran an earlier release.
+//! a stored one if its clock is wrong. Older files may share a name even if it was right.
 
 use std::collections::HashMap;
 

@@ -132,7 +132,7 @@ fn case_variants(columns: &[ExportColumn]) -> Vec<Vec<String>> {
     groups.filter(|names| names.len() > 1).collect()
 }
 
-/// Infers which columns are tags and which are fields, for files from older releases that did not record this.
+/// Infers which columns are tags and which are fields, for older files, which do not record this.
 ///
 /// Such a file has `time`, the tags, and then the fields. A tag is named `tag_KEY` if another column uses its key.
 /// A string column after the last known tag is ambiguous, and is classified by the node's current columns.
