@@ -125,75 +125,7 @@ fn parse_filter(level: &str) -> Result<EnvFilter, String> {
     {
         return Err(format!("{level:?} is not a log level"));
     }
-    EnvFilter::try_new(expand_moved_modules(&expand_former_crates(level)))
-        .map_err(|error| format!("{level:?} is not a valid filter: {error}"))
-}
-
-/// Crates that were renamed or split but may still appear in users' filters, each with the crates that now contain its
-/// code.
-const FORMER_CRATES: [(&str, &str); 4] = [
-    ("bucket", "s3"),
-    ("commands", "client import migrate"),
-    ("continuous_queries", "scheduler"),
-    (
-        "node",
-        "auth config daemon export_formats http_client http_server migration_protocol mirror replication scheduler services",
-    ),
-];
-
-/// For each directive that names a former crate, adds the same directive for each of its successors. The added
-/// directives come first, so that the filter's own directives override them.
-fn expand_former_crates(filter: &str) -> String {
-    let mut directives = Vec::new();
-    for directive in filter.split(',') {
-        let (target, level) = directive.split_once('=').unwrap_or((directive, "trace"));
-        // The modules of this crate were rearranged.
-        let target = if target.starts_with("continuous_queries::") {
-            "continuous_queries"
-        } else {
-            target
-        };
-        if let Some((_, successors)) = FORMER_CRATES.iter().find(|(name, _)| *name == target) {
-            directives.extend(successors.split(' ').map(|name| format!("{name}={level}")));
-        }
-    }
-    directives.push(filter.to_string());
-    directives.join(",")
-}
-
-/// Modules and crates that moved as a whole, each with its path today. Unlike the code of [`FORMER_CRATES`], they kept
-/// their inner modules.
-const MOVED_MODULES: [(&str, &str); 7] = [
-    ("compare", "doctor"),
-    ("http_client", "http_common::client"),
-    ("influxql::regex", "re2_syntax"),
-    ("origins", "http_common::origins"),
-    ("services::bootstrap", "bootstrap"),
-    ("services::migration", "migration_node"),
-    ("services::subscriber", "subscriber"),
-];
-
-/// For each directive that selected a moved module or a part of it, adds the same directive for the new path.
-fn expand_moved_modules(filter: &str) -> String {
-    let directives = filter.split(',').map(str::trim);
-    let mut directives: Vec<(&str, &str)> = directives
-        .map(|directive| directive.split_at(directive.find(['[', '=']).unwrap_or(directive.len())))
-        .filter(|(target, _)| !target.is_empty())
-        .collect();
-    // `services` and `services::subscriber` both lead to `subscriber`. The last one wins, and must be the more specific.
-    directives.sort_by_key(|(target, _)| target.len());
-    let mut expanded = Vec::new();
-    for (target, rest) in directives {
-        for (old, new) in MOVED_MODULES {
-            if let Some(inner) = target.strip_prefix(old) {
-                expanded.push(format!("{new}{inner}{rest}"));
-            } else if old.starts_with(target) {
-                expanded.push(format!("{new}{rest}"));
-            }
-        }
-    }
-    expanded.push(filter.to_string());
-    expanded.join(",")
+    EnvFilter::try_new(level).map_err(|error| format!("{level:?} is not a valid filter: {error}"))
 }
 
 /// The current level; `None` before [`init`].
@@ -231,52 +163,6 @@ mod tests {
         }
         for invalid in ["", "  ", "verbose", "storage=loud", "5x"] {
             assert!(check_level(invalid).is_err(), "{invalid}");
-        }
-    }
-
-    #[test]
-    fn log_filter_for_a_former_crate_is_applied_to_the_crates_that_replaced_it() {
-        use ::tracing::{Level, enabled};
-
-        let filter = parse_filter("info,auth=warn,node=debug,continuous_queries=trace").unwrap();
-        let subscriber = tracing_subscriber::registry().with(filter);
-        ::tracing::subscriber::with_default(subscriber, || {
-            assert!(enabled!(target: "http_server::server", Level::DEBUG));
-            assert!(enabled!(target: "scheduler::worker", Level::TRACE));
-            assert!(!enabled!(target: "auth::users", Level::INFO));
-            assert!(!enabled!(target: "storage::flush", Level::DEBUG));
-        });
-    }
-
-    #[test]
-    fn log_filter_for_a_moved_module_selects_the_same_messages_at_its_new_path() {
-        use ::tracing::Level;
-
-        for (filter, expected) in [
-            ("info", Level::INFO),
-            ("info,services=debug", Level::DEBUG),
-            ("info,services", Level::TRACE),
-            ("info,node=debug", Level::DEBUG),
-            ("info,services=warn,node=debug", Level::WARN),
-            ("info,services::subscriber=warn,services=debug", Level::WARN),
-            ("info,services::subscriber::delivery=debug", Level::DEBUG),
-            ("info,services::subscriber::balancer=debug", Level::INFO),
-            ("info,services::write=debug", Level::INFO),
-            ("info,subscriber=warn,services=debug", Level::WARN),
-        ] {
-            let subscriber = tracing_subscriber::registry().with(parse_filter(filter).unwrap());
-            let levels = ::tracing::subscriber::with_default(subscriber, || {
-                use ::tracing::enabled;
-                const TARGET: &str = "subscriber::delivery";
-                [
-                    enabled!(target: TARGET, Level::TRACE).then_some(Level::TRACE),
-                    enabled!(target: TARGET, Level::DEBUG).then_some(Level::DEBUG),
-                    enabled!(target: TARGET, Level::INFO).then_some(Level::INFO),
-                    enabled!(target: TARGET, Level::WARN).then_some(Level::WARN),
-                ]
-            });
-            let most_detailed = levels.into_iter().flatten().next();
-            assert_eq!(most_detailed, Some(expected), "{filter}");
         }
     }
 }
