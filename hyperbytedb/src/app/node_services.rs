@@ -90,8 +90,6 @@ impl NodeServices {
     pub fn open(config: &Config, environment: Environment) -> Result<Self, AppError> {
         warn_if_case_is_ignored(Path::new(&config.storage.data_dir));
         let engine = Arc::new(Engine::open_with(engine_config(config), environment)?);
-        // The engine has locked `meta_dir`, so no other process can use a scratch directory inside it.
-        remove_old_scratch_dir(&config.scratch_dir("chdb"));
 
         let cluster = &config.cluster;
         let cluster = cluster
@@ -266,17 +264,6 @@ fn warn_if_case_is_ignored(data_dir: &Path) {
         ),
         // A node must start on a full disk too.
         Err(error) => tracing::debug!(%error, "cannot check whether the disk ignores case"),
-    }
-}
-
-/// Removes the temporary files of releases that ran ClickHouse inside the node. They only waste space, so a failure
-/// does not prevent the start.
-fn remove_old_scratch_dir(directory: &Path) {
-    if let Err(error) = std::fs::remove_dir_all(directory)
-        && error.kind() != std::io::ErrorKind::NotFound
-    {
-        let directory = directory.display();
-        tracing::warn!(%error, %directory, "cannot remove an unused scratch directory; remove it by hand");
     }
 }
 

@@ -63,22 +63,17 @@ fn scan_reads_all_files_or_says_which_is_missing() {
 }
 
 #[test]
-fn clickhouse_keys_and_metrics_are_still_accepted() {
+fn clickhouse_keys_are_accepted_and_the_obsolete_ones_are_reported() {
     let sandbox = Sandbox::new()
         .with("query", "executor", "\"clickhouse\"")
         .with("chdb", "pool_size", "3")
         .with("chdb", "max_threads", "1")
         .with("chdb", "session_data_path", "\"./chdb_data\"");
     let node = sandbox.start();
-    node.client().run("CREATE DATABASE db");
-    node.client().write("db", "m v=1 1");
-    node.stop();
-    let scratch_dir = sandbox.path().join("meta/chdb");
-    std::fs::create_dir_all(scratch_dir.join("tmp")).unwrap();
-
-    let node = sandbox.start();
     let client = node.client();
-    assert!(!scratch_dir.exists());
+    client.run("CREATE DATABASE db");
+    client.write("db", "m v=1 1");
+
     assert_eq!(client.rows("db", "SELECT v FROM m"), [[1, 1]]);
     let plan = client.query("db", "EXPLAIN SELECT v FROM m").to_string();
     assert!(plan.contains("executor: direct"), "{plan}");
@@ -87,15 +82,7 @@ fn clickhouse_keys_and_metrics_are_still_accepted() {
         assert!(log.contains(&format!("{key}: has no effect")), "{log}");
     }
     let metrics = client.get("/metrics").text();
-    for sample in [
-        "hyperbytedb_queries_limit 6",
-        "hyperbytedb_chdb_connections 0",
-        "hyperbytedb_chdb_connections_busy 0",
-        "hyperbytedb_chdb_scans_waiting 0",
-        "hyperbytedb_chdb_query_seconds_count 0",
-    ] {
-        assert!(metrics.lines().any(|line| line == sample), "{sample}");
-    }
+    assert!(metrics.contains("\nhyperbytedb_queries_limit 6\n"));
 }
 
 /// Generates two series that span several pages, and one short series. Their fields are a random walk (`i`), a counter

@@ -73,10 +73,6 @@ pub(super) mod names {
     pub const QUERIES_RUNNING: &str = "hyperbytedb_queries_running";
     pub const QUERIES_MAX: &str = "hyperbytedb_queries_limit";
     pub const QUERIES_WAITING: &str = "hyperbytedb_queries_waiting";
-    pub const CHDB_CONNECTIONS: &str = "hyperbytedb_chdb_connections";
-    pub const CHDB_BUSY: &str = "hyperbytedb_chdb_connections_busy";
-    pub const CHDB_WAITING: &str = "hyperbytedb_chdb_scans_waiting";
-    pub const CHDB_SECONDS: &str = "hyperbytedb_chdb_query_seconds";
     pub const STATEMENTS: &str = "hyperbytedb_statement_digests";
     pub const STATEMENTS_MAX: &str = "hyperbytedb_statement_digests_limit";
     pub const CQ_RUNS: &str = "hyperbytedb_cq_executions_total";

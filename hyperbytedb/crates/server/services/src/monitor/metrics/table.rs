@@ -507,24 +507,6 @@ const METRICS: &[Metric] = &[
     ),
     gauge(names::QUERIES_WAITING, "Query requests waiting to execute."),
     gauge(
-        names::CHDB_CONNECTIONS,
-        "Always 0: InfluxQL does not use ClickHouse. Exported so that existing dashboards still work.",
-    ),
-    gauge(
-        names::CHDB_BUSY,
-        "Always 0: InfluxQL does not use ClickHouse. Exported so that existing dashboards still work.",
-    ),
-    gauge(
-        names::CHDB_WAITING,
-        "Always 0: InfluxQL does not use ClickHouse. Exported so that existing dashboards still work.",
-    ),
-    metric(
-        names::CHDB_SECONDS,
-        MetricKind::Histogram(REQUEST_SECONDS_BUCKETS),
-        &[],
-        "Always empty: InfluxQL does not use ClickHouse. Exported so that existing dashboards still work.",
-    ),
-    gauge(
         sql::metrics::PROCESSES,
         "SQL engine processes, busy or idle (at most `sql.processes_max`).",
     ),
