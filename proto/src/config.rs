@@ -111,18 +111,6 @@ crate::section! {
         pub raft_snapshot_threshold: u64 = 1000,
         /// When writes are acknowledged.
         pub replication: Replication = Replication::default(),
-        /// No effect: accepted so that existing configuration files still load.
-        pub replication_max_retries: u64 = 5,
-        /// No effect: accepted so that existing configuration files still load.
-        pub replication_queue_depth: usize = 8192,
-        /// No effect: accepted so that existing configuration files still load.
-        pub replication_max_inflight_batches: usize = 8,
-        /// No effect: accepted so that existing configuration files still load.
-        pub replicate_receiver_queue_depth: usize = 1024,
-        /// No effect: accepted so that existing configuration files still load.
-        pub replicate_receiver_workers: usize = 1,
-        /// No effect: accepted so that existing configuration files still load.
-        pub replication_truncate_stale_peer_multiplier: u64 = 2,
         /// Enable routine anti-entropy: compare data with other nodes and fetch what is missing. A node that knows
         /// that it is missing data fetches it regardless.
         pub anti_entropy_enabled: bool = true,
@@ -134,8 +122,6 @@ crate::section! {
         /// Let a node answer queries during its initial sync, using the data that it has received so far. If this is
         /// off, queries get 503 until the sync is complete.
         pub read_while_syncing: bool = false,
-        /// No effect: accepted so that existing configuration files still load.
-        pub sync_max_concurrent_files: usize = 4,
     }
 }
 
@@ -223,8 +209,6 @@ crate::section! {
         pub max_hint_mb: u64 = 8192,
         /// Maximum age of hints in seconds.
         pub max_hint_age_secs: u64 = 86_400,
-        /// No effect: the hint limits apply to the total for all peers, not to each peer.
-        pub max_hints_per_peer: u64 = 0,
     }
 }
 

@@ -2,6 +2,8 @@
 //! that such files still load, and reported so that nobody relies on them. A setting that promises protection or
 //! redundancy is rejected instead if it is enabled.
 
+use serde_json::Value;
+
 /// Those of the sections that the replicator does not read.
 const IGNORED_KEYS: &[&str] = &[
     "flush.max_points_per_batch",
@@ -19,6 +21,13 @@ pub fn ignored_keys() -> impl Iterator<Item = &'static str> {
         .copied()
 }
 
-pub fn is_ignored(key: &str) -> bool {
-    ignored_keys().any(|ignored| ignored == key)
+/// Removes these keys from the settings, and returns those that were set, in alphabetical order.
+pub fn remove_ignored_keys(settings: &mut Value) -> Vec<&'static str> {
+    let mut remove = |key: &str| {
+        let (section, name) = key.split_once('.')?;
+        settings.get_mut(section)?.as_object_mut()?.remove(name)
+    };
+    let mut removed: Vec<_> = ignored_keys().filter(|key| remove(key).is_some()).collect();
+    removed.sort_unstable();
+    removed
 }

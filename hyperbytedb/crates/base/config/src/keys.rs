@@ -344,13 +344,6 @@ section! {
         pub wal_size_threshold_mb: usize = 64,
         /// Maximum time range that a flushed file covers: `1d` or `1h`. The ranges are aligned to UTC.
         pub time_bucket_duration: String = "1d".into(),
-        /// No effect: a flush writes all points in memory.
-        pub max_points_per_batch: usize = 0,
-        /// No effect: group commit combines waiting writes into one WAL append of up to 512 requests or about 16 MiB.
-        pub wal_batch_size: usize = 64,
-        /// No effect: under concurrent load, group commit collects writes for up to about 2 ms; a single writer never
-        /// waits.
-        pub wal_batch_delay_us: u64 = 200,
         /// Milliseconds that a write waits for free memory before it gets 503.
         pub wal_enqueue_timeout_ms: u64 = 5000,
     }
@@ -433,8 +426,6 @@ section! {
         /// Maximum number of rows in a response of `/query` that is not chunked. A response that is cut short says
         /// `"partial":true`. 0 = no limit.
         pub max_row_limit: usize = 0,
-        /// No effect: the node executes all InfluxQL itself. `auto`, `direct` and `clickhouse` are accepted.
-        pub executor: String = "auto".into(),
     }
 }
 
@@ -447,8 +438,6 @@ section! {
         /// Maximum number of threads of one InfluxQL query or SQL statement. 0 = one per core.
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub max_threads: usize = 0,
-        /// No effect: SQL writes its temporary files to `storage.meta_dir`.
-        pub session_data_path: String = "./chdb_data".into(),
     }
 }
 

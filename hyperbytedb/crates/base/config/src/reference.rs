@@ -5,7 +5,7 @@ use std::fmt::Write;
 use proto::config::{ConfigSection, Replication, SyncQuorum};
 use toml::{Table, Value};
 
-use super::ignored_keys::{ignored_keys, is_ignored};
+use super::ignored_keys::ignored_keys;
 use super::keys::Notifications;
 use super::keys::{Compaction, Retention};
 use super::{
@@ -104,9 +104,6 @@ pub fn document() -> String {
         );
         for key in section.keys {
             let path = format!("{name}.{}", key.name);
-            if is_ignored(&path) {
-                continue;
-            }
             let Some(default) = format_default(&defaults, &path) else {
                 continue;
             };
@@ -174,6 +171,7 @@ mod tests {
         let mut keys = BTreeSet::new();
         let defaults = Table::try_from(Config::default()).unwrap();
         collect_keys(&defaults, "", &mut keys);
+        keys.extend(ignored_keys().map(str::to_string));
         let document = document();
         let rows = document
             .lines()
@@ -185,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn each_description_gives_the_unit_and_says_if_the_key_is_ignored() {
+    fn each_description_is_a_sentence_that_gives_the_unit() {
         let units = [
             ("_secs", "econds"),
             ("_ms", "illiseconds"),
@@ -198,12 +196,8 @@ mod tests {
                 let (path, description) = (format!("{name}.{}", key.name), key.lines.concat());
                 assert!(description.ends_with('.'), "{path}: {description}");
                 assert!(!description.contains('|'), "{path}: {description}");
-                let says_no_effect = description.trim().starts_with("No effect");
-                assert_eq!(says_no_effect, is_ignored(&path), "{path}");
                 let unit = units.iter().find(|(suffix, _)| path.ends_with(suffix));
-                if let Some((_, unit)) = unit
-                    && !says_no_effect
-                {
+                if let Some((_, unit)) = unit {
                     assert!(description.contains(unit), "{path}: {description}");
                 }
             }

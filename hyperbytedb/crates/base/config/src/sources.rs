@@ -8,7 +8,7 @@ use proto::config::{Toml, environment};
 use serde_json::{Map, Value};
 
 use super::Config;
-use super::ignored_keys::is_ignored;
+use super::ignored_keys::remove_ignored_keys;
 use super::influxdb::InfluxDbSettings;
 use super::repeated::{REPEATED_SECTIONS, number_instances, parse_index};
 use super::takeover_file::TakeoverFile;
@@ -18,6 +18,8 @@ pub struct Settings {
     pub all: Value,
     /// Those of the file of `--config` and of our own variables.
     by_owner: Value,
+    /// The keys without effect that a source sets. They are not in `all`.
+    ignored_keys: Vec<&'static str>,
 }
 
 impl Settings {
@@ -57,11 +59,17 @@ impl Settings {
         Self::check(by_owner.clone(), by_owner)
     }
 
-    fn check(all: Value, by_owner: Value) -> Result<Self, Vec<String>> {
+    fn check(mut all: Value, by_owner: Value) -> Result<Self, Vec<String>> {
+        let ignored_keys = remove_ignored_keys(&mut all);
+
         let mut errors = Vec::new();
         let all = check_value(&serde_json::json!(Config::default()), all, "", &mut errors);
         if errors.is_empty() {
-            Ok(Self { all, by_owner })
+            Ok(Self {
+                all,
+                by_owner,
+                ignored_keys,
+            })
         } else {
             Err(errors)
         }
@@ -79,14 +87,10 @@ impl Settings {
 
     /// A warning for each key that this version accepts but ignores.
     pub fn ignored_key_warnings(&self) -> Vec<String> {
-        let mut warnings = Vec::new();
-        for_each_key(&self.all, &mut Vec::new(), &mut |path, _| {
-            let path = path.join(".");
-            if is_ignored(&path) {
-                warnings.push(format!("{path}: has no effect in this version"));
-            }
-        });
-        warnings
+        self.ignored_keys
+            .iter()
+            .map(|key| format!("{key}: has no effect in this version"))
+            .collect()
     }
 }
 

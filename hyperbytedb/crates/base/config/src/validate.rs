@@ -264,13 +264,6 @@ fn check_query(config: &Config, check: &mut impl FnMut(bool, String)) {
         "query.memory_max_mb: must be above 0".into(),
     );
     check(
-        ["auto", "direct", "clickhouse"].contains(&config.query.executor.as_str()),
-        format!(
-            "query.executor: {:?} is not one of auto, direct, clickhouse",
-            config.query.executor
-        ),
-    );
-    check(
         (1..=128).contains(&config.chdb.pool_size),
         "chdb.pool_size: must be 1 to 128".into(),
     );
