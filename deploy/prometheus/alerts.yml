@@ -171,8 +171,8 @@ groups:
           summary: "A replication stream has given up points"
           description: "{{ $value | humanize }} points of {{ $labels.instance }} expired unsent within an hour."
           runbook_url: docs/repair/runbook.md#streampointsexpired
-      # The second line is for nodes that differ in these labels, as the services of Compose do. Older replicators lack
-      # its gauge, and then the first line decides.
+      # The second line is for nodes that differ in these labels, as the services of Compose do. If its gauge is
+      # missing, the first line decides.
       - alert: NoLeader
         expr: >-
           sum by (namespace, service, cluster) (hyperbytedb_replicator_raft_is_leader) == 0

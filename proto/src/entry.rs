@@ -266,7 +266,7 @@ mod tests {
         );
     }
 
-    /// The field offsets must not change, because existing WALs and older nodes depend on them.
+    /// The field offsets must not change, because existing WALs and the previous release depend on them.
     #[test]
     fn header_layout_is_stable() {
         let header = EntryHeader {

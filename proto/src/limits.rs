@@ -69,6 +69,11 @@ fn check_optional_id(label: &str, bytes: &[u8]) -> Result<(), ClusterError> {
 
 impl CheckLimits for v1::StateResponse {
     fn check(&self) -> Result<(), ClusterError> {
+        if self.shared_through.is_none() {
+            return Err(malformed(
+                "the database's state lacks shared_through".into(),
+            ));
+        }
         check_optional_id("cluster_id", &self.cluster_id)?;
         check_limit("watermarks", self.watermarks.len(), MAX_WATERMARKS)?;
         check_limit("gaps", self.gaps.len(), MAX_WATERMARKS)?;

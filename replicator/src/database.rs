@@ -9,6 +9,7 @@ use hyper_util::rt::TokioIo;
 use proto::config::{Cluster, DATABASE_SOCKET};
 use proto::frame::header;
 use proto::limits::{CheckLimits, MAX_CHUNK_BYTES, MAX_MESSAGE_BYTES};
+use proto::protocol::PROTOCOL_VERSIONS;
 use proto::v1::database_client::DatabaseClient;
 use proto::v1::{
     AcceptedLosses, ApplyRequest, ApplyResult, ClearLossesRequest, CloseGapsRequest,
@@ -55,6 +56,19 @@ pub struct LocalDatabase {
     /// Rows have a third, because the streams of a slow peer would stall the WAL's, which feeds all peers.
     rows_client: DatabaseClient<Channel>,
     secret: Option<MetadataValue<tonic::metadata::Ascii>>,
+}
+
+fn check_protocol(state: &StateResponse) -> Result<(), ClusterError> {
+    if state.protocols().shared_with(PROTOCOL_VERSIONS).is_some() {
+        return Ok(());
+    }
+
+    let message = format!(
+        "the database of this node has protocol {}, but its replicator has protocol {}, and they share none: install \
+         the same release of both programs, and restart them",
+        state.protocol, PROTOCOL_VERSIONS.max
+    );
+    Err(ClusterError::new(ErrorCode::Protocol, message))
 }
 
 impl LocalDatabase {
@@ -114,13 +128,14 @@ impl LocalDatabase {
     /// The identity and positions of the database.
     ///
     /// # Errors
-    /// When the database does not respond.
+    /// When the database does not respond, or shares no protocol number with this replicator.
     pub async fn state(&self) -> Result<StateResponse, ClusterError> {
         let request = self.request(StateRequest {}, Some(STATE_TIMEOUT));
         let response = self.client.clone().state(request).await;
         let state = response
             .map_err(|status| self.convert_error(status))?
             .into_inner();
+        check_protocol(&state)?;
         state.check()?;
         Ok(state)
     }

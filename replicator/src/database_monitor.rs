@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use daemon::throttle::WarningThrottle;
+use proto::protocol::PROTOCOL_VERSIONS;
 use tokio::time::Instant;
 
 use crate::node::{DataIdentity, Node};
@@ -94,7 +95,7 @@ pub async fn refresh_state(node: &Node) {
         DataIdentity {
             cluster_id: state.cluster_id.clone(),
             db_id: state.db_id,
-            protocol: state.known_protocol(),
+            protocols: state.protocols().shared_with(PROTOCOL_VERSIONS),
             release: state.release.clone(),
         },
     );
@@ -146,13 +147,15 @@ pub async fn was_rolled_back(node: &Node) -> bool {
     let Ok(state) = node.database.state().await else {
         return false;
     };
-    let wal_end = state.positions.map_or(0, |positions| positions.visible);
-    let last_position = state.shared_through.unwrap_or(wal_end);
-    let mut watermarks = heartbeats
+    heartbeats
         .iter()
-        .flat_map(|heartbeat| &heartbeat.introduction.watermarks);
-    watermarks
-        .any(|watermark| watermark.log_id == state.log_id && watermark.position > last_position)
+        .flat_map(|heartbeat| &heartbeat.introduction.watermarks)
+        .filter(|watermark| watermark.log_id == state.log_id)
+        .any(|watermark| {
+            state
+                .shared_through
+                .is_some_and(|shared| watermark.position > shared)
+        })
 }
 
 /// Remembers how far each member has come in the Raft log. A member that was reset cannot know that by itself.

@@ -79,7 +79,7 @@ mod tests {
         };
         let mut runs = LastRuns::default();
         assert!(runs.merge(&[failed_run(i64::MIN, 5)], 10));
-        // A node that runs an older release reports a later run, but it never reports outcomes.
+        // Another node reports a later run, but knows no outcome.
         assert!(runs.merge(&[run("a", 3)], 10));
         assert!(!runs.merge(&[failed_run(3, 4), failed_run(3, 5), failed_run(3, 11)], 10));
         assert_eq!(runs.list(), [failed_run(3, 5)]);

@@ -95,8 +95,8 @@ pub struct DataIdentity {
     pub cluster_id: Bytes,
     /// 0 until the database has responded once.
     pub db_id: u64,
-    /// The highest version of the protocol that the database knows; 0 until it has responded once.
-    pub protocol: u32,
+    /// The protocol numbers that both programs of this node know; `None` until the database has responded once.
+    pub protocols: Option<proto::v1::Protocol>,
     /// The version of the database's program; empty if it is not known.
     pub release: String,
 }

@@ -9,14 +9,14 @@ use serde::{Deserialize, Serialize};
 pub struct Replicas {
     pub schema_index: u64,
     /// The version below which writes were compared. It is text, because the number is too large for some readers of
-    /// JSON. `None` from early releases.
+    /// JSON. The commands refuse a response without it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
     /// What this node knows that it lacks; empty if nothing.
     #[serde(default)]
     pub missing: String,
     pub peers: Vec<PeerComparison>,
-    /// `None` without `flush=true`, and if one of the node's programs is of an earlier release.
+    /// `None` without `flush=true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub raft: Option<RaftCheck>,
 }

@@ -4,15 +4,14 @@ use std::sync::Arc;
 
 use proto::config::PeerAddress;
 use proto::v1::{
-    Cells, CompareRequest, CompareResponse, Comparison, DifferingDay, DigestScope, Introduction,
-    TablesRequest, TablesResponse,
+    Cells, CompareRequest, CompareResponse, Comparison, DifferingDay, DigestScope, TablesRequest,
+    TablesResponse,
 };
 use proto::{ClusterError, ErrorCode};
 
 use super::overwrites::{is_flush_due, may_have_overwrites};
 use super::plan::{self, HOURS_PER_DAY, TablePair};
 use super::replica::Replica;
-use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
 use crate::peer::client::PeerClient;
 use crate::schema::read_index::read_index;
@@ -130,14 +129,6 @@ async fn newest_version(node: &Node) -> (u64, Option<ClusterError>) {
     (newest, silence)
 }
 
-/// Whether this node and a peer have each replicated all their writes below a version, and have no gaps.
-fn have_replicated(node: &Node, peer: &str, below: u64) -> bool {
-    let is_settled = |node: &Introduction| node.is_whole && node.settled_version >= below;
-    let heartbeat = node.directory.last_heartbeat(peer);
-    is_settled(&local_introduction(node))
-        && heartbeat.is_some_and(|heartbeat| is_settled(&heartbeat.introduction))
-}
-
 /// The digests of this node and of the peer.
 async fn fetch_digests(
     local_replica: Replica<'_>,
@@ -238,10 +229,9 @@ async fn compare_tables(
     check_schema_index(schema_index, remote.schema_index)?;
 
     let below = if request.flush { request.below } else { 0 };
-    let peer_filters_versions = remote.version != 0;
     let missing = remote.missing;
     let mut pairs = plan::pair_tables(local.tables, remote.tables, false);
-    if below != 0 && peer_filters_versions {
+    if below != 0 {
         // All earlier writes are in files, and later ones do not count.
         for pair in &mut pairs {
             pair.below = below;
@@ -261,10 +251,6 @@ async fn compare_tables(
     };
     let busy_table_count = pairs.iter().filter(|pair| pair.is_busy).count() as u64;
     comparison.busy_hours += busy_table_count;
-    if below != 0 && !peer_filters_versions && have_replicated(node, peer, below) {
-        // An earlier release cannot compare hours that receive writes, so replication has to vouch for them.
-        comparison.busy_hours = 0;
-    }
 
     pairs.retain(|pair| !pair.is_busy);
     let scopes: Vec<_> = pairs.iter().map(TablePair::full_scope).collect();

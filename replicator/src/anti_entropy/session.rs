@@ -106,7 +106,7 @@ impl<'a> RepairSession<'a> {
         let pairs = plan::pair_tables(local.tables, remote.tables, include_busy);
         let mut report = session.repair_tables(pairs).await?;
 
-        // A database of an earlier release reports nothing.
+        // An empty report does not say that nothing is missing.
         let is_known = |source: &SourceStanding| source.is_whole || !remote.completeness.is_empty();
         if let Some(source) = source.filter(|it| is_known(it) && !local.completeness.is_empty()) {
             // The peer may have lost a file during the session.
@@ -317,7 +317,7 @@ impl<'a> RepairSession<'a> {
         let mut stream = self.peer_replica.rows(request).await?;
 
         let mut pending = PendingChunks::default();
-        // A peer of an earlier release verifies all files of the range first, and may have to download them.
+        // The peer may have to download files before it sends the first chunk.
         let mut timeout = REQUEST_TIMEOUT;
         let outcome = loop {
             match self.receive(&mut stream, timeout).await {

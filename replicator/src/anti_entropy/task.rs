@@ -174,8 +174,7 @@ impl SessionScheduler {
         for peer in live_peers.iter().filter(|peer| peer.is_whole) {
             self.damaged_peers.remove(&sender_address(peer));
         }
-        // A database of an earlier release treats a lost file like an initial sync.
-        if state.syncing && (!state.lacks_only_files || state.protocol == 0) {
+        if state.syncing && !state.lacks_only_files {
             return self.continue_initial_sync(&state, &live_peers).await;
         }
         if !state.gaps.is_empty() && is_only_member(&node) {

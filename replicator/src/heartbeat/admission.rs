@@ -23,23 +23,7 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
     let local = node.sender();
     let address = &sender.cluster_addr;
 
-    let protocol = peer.protocol.unwrap_or_default();
-    let own = local_protocol(node);
-    if protocol.max < own.min || protocol.min > own.max {
-        let local_introduction = local_introduction(node);
-        let (older, older_max, newer, newer_min) = if protocol.max < own.min {
-            (peer, protocol.max, &local.cluster_addr, own.min)
-        } else {
-            (&local_introduction, own.max, address, protocol.min)
-        };
-        let message = format!(
-            "{} runs an older version ({}) that knows protocol {older_max}, but {newer} requires {newer_min}: upgrade \
-             both programs of the older one",
-            sender_address(older),
-            releases(older)
-        );
-        return reject(ErrorCode::Protocol, message);
-    }
+    check_protocol(node, peer)?;
 
     if sender.node_id == local.node_id {
         let message = format!(
@@ -82,6 +66,29 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
     }
 
     Ok(())
+}
+
+/// Rejects a sender that shares no protocol number with this node.
+fn check_protocol(node: &Node, peer: &Introduction) -> Result<(), ClusterError> {
+    let protocol = |it: &Introduction| it.protocol.unwrap_or_default();
+    if local_protocol(node).shared_with(protocol(peer)).is_some() {
+        return Ok(());
+    }
+
+    let local = local_introduction(node);
+    let mut nodes = [&local, peer];
+    nodes.sort_by_key(|it| protocol(it).max);
+    let [older, newer] = nodes;
+    let message = format!(
+        "{} runs an older version ({}) that knows protocol {}, but {} requires {}: upgrade all nodes through each \
+         release in between, or stop all nodes and upgrade them together",
+        sender_address(older),
+        releases(older),
+        protocol(older).max,
+        sender_address(newer),
+        protocol(newer).min
+    );
+    Err(ClusterError::new(ErrorCode::Protocol, message))
 }
 
 /// Rejects a sender that has the same node id or catalog id as a node at another address. The node that was seen first

@@ -2,8 +2,8 @@
 
 use std::sync::atomic::Ordering;
 
-use proto::PROTOCOL_VERSIONS;
 use proto::limits::MAX_MEMBERS;
+use proto::protocol::PROTOCOL_VERSIONS;
 use proto::v1::{ElectionState, FenceKind, Introduction, Protocol, RaftPhase, SeenIndex};
 
 use super::undelivered::without_gaps;
@@ -12,18 +12,11 @@ use crate::node::Node;
 /// The version of this program.
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
-/// The protocol versions that both processes of this node accept now. Once its schema uses the organization, it rejects
-/// older nodes, which would skip those changes for good and so keep a revoked token or discard the points of a bucket.
+/// The protocol numbers that this node knows. Until its database has responded, they are those of the replicator.
 #[must_use]
 pub fn local_protocol(node: &Node) -> Protocol {
-    let database_protocol = node.database_status.identity.read().protocol;
-    Protocol {
-        min: node.read_state(proto::v1::StateResponse::required_protocol),
-        max: match database_protocol {
-            0 => PROTOCOL_VERSIONS.1,
-            known => known.min(PROTOCOL_VERSIONS.1),
-        },
-    }
+    let protocols = node.database_status.identity.read().protocols;
+    protocols.unwrap_or(PROTOCOL_VERSIONS)
 }
 
 /// Describes the versions of a node's two programs.
@@ -87,7 +80,6 @@ pub fn local_introduction(node: &Node) -> Introduction {
         founding_hash: raft.founding_hash,
         applied_index: state.applied.map_or(0, |applied| applied.index),
         is_whole: is_complete,
-        entry_format: state.entry_format,
         rejoining: raft.is_rejoining,
         has_own_schema: state.has_own_schema,
         settled_version: node.replicated_version.get(),

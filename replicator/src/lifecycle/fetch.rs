@@ -10,7 +10,6 @@ use proto::v1::{FetchRequest, FetchResponse, MeasurementName};
 use proto::{ClusterError, ErrorCode};
 
 use super::accept_loss::fetch_and_clear;
-use super::refusal;
 use crate::anti_entropy::compare::check_evicted_files;
 use crate::anti_entropy::replica::{Replica, peer_client};
 use crate::anti_entropy::session::{RepairSession, SessionKind};
@@ -42,9 +41,6 @@ pub(super) async fn send(
     let response = peer_client(node, member)?.fetch(request).await;
     match response.map_err(ClusterError::from) {
         Ok(response) => Ok(response.into_inner()),
-        Err(error) if error.code == ErrorCode::Protocol => Err(refusal(format!(
-            "{member} runs an earlier release, which cannot take over points: upgrade it first"
-        ))),
         Err(error) => Err(ClusterError::new(
             ErrorCode::NotReady,
             format!("{member} could not fetch the points: {error}"),

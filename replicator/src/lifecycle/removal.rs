@@ -153,9 +153,6 @@ async fn advance(node: &Arc<Node>, target: &Sender) -> Result<RemovalState, Clus
                 Some(progress).filter(|text| !text.is_empty()),
             ))
         }
-        Err(error) if error.code == ErrorCode::Protocol => Err(refusal(format!(
-            "{address} runs an earlier release, which cannot hand over its points: upgrade it first"
-        ))),
         Err(error) => Err(ClusterError::new(error.code, format!("{address}: {error}"))),
     }
 }

@@ -33,7 +33,6 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
         let state = state.filter(|state| !state.has_own_schema);
         let wal_id = state.as_ref().map(|state| WalId(state.log_id));
         let founded_ms = state.as_ref().and_then(founded_ms);
-        let knows_shared_position = state.as_ref().is_some_and(|it| it.shared_through.is_some());
         let positions = state.and_then(|state| state.positions);
         let wal_end = positions.map_or(0, |positions| positions.visible);
 
@@ -88,7 +87,7 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
                     .chain([hinted_through])
                     .any(|position| position > wal_end)
                     // This is the last chance to ask the peers, since streaming the WAL hides what they know of it.
-                    || knows_shared_position && was_rolled_back(&node).await
+                    || was_rolled_back(&node).await
                 {
                     node.alarms.is_rolled_back.send_replace(true);
                     continue;

@@ -207,9 +207,7 @@ impl PeerClient {
         let status = response
             .map_err(|_| PeerRequestError::Timeout(CONNECT_TIMEOUT))??
             .status();
-        // During an upgrade, a database of an older version may not support `HEAD`. It checks the credentials before
-        // the method, so a 405 also means that they are valid.
-        Ok(status.is_success() || status == StatusCode::METHOD_NOT_ALLOWED)
+        Ok(status.is_success())
     }
 
     async fn call(

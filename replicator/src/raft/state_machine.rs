@@ -14,13 +14,9 @@ use openraft::{
 };
 use prost::Message;
 use proto::limits::MAX_APPLY_ENTRIES;
-use proto::v1::change::Kind;
 use proto::v1::log_entry::Payload;
 use proto::v1::{ApplyRequest, Blank, Change, LogEntry, Membership, SnapshotHeader};
-use proto::{
-    CORRECTIONS_PROTOCOL, ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, PROTOCOL_VERSIONS,
-    SECRETS_PROTOCOL, STREAMS_PROTOCOL,
-};
+use proto::{ClusterError, ErrorCode};
 use tokio::sync::watch;
 
 use super::types::{
@@ -50,42 +46,11 @@ impl StateMachine {
         Self { database, applied }
     }
 
-    /// Checks that the database will not skip any of the changes, as earlier releases do with those that they do not
-    /// know. The two programs of a node may be of different releases.
-    async fn check_understood(
-        &self,
-        request: &ApplyRequest,
-    ) -> std::result::Result<(), ClusterError> {
-        for entry in &request.entries {
-            let Some(Payload::Change(change)) = &entry.payload else {
-                continue;
-            };
-            match change.kind {
-                Some(Kind::Organization(_)) => self.check_protocol(ORGANIZATION_PROTOCOL).await?,
-                Some(Kind::Stream(_)) => self.check_protocol(STREAMS_PROTOCOL).await?,
-                Some(Kind::Secret(_)) => self.check_protocol(SECRETS_PROTOCOL).await?,
-                Some(Kind::Correction(_)) => self.check_protocol(CORRECTIONS_PROTOCOL).await?,
-                // A database that reports its protocol stops at the change by itself, and tells clients.
-                None if self.database.state().await?.protocol == 0 => return Err(too_old_error()),
-                _ => {}
-            }
-        }
-        Ok(())
+    /// Fails if the database shares no protocol number with this replicator, because it could skip what it does not
+    /// know. The database may have been replaced since the last call.
+    async fn check_protocol(&self) -> std::result::Result<(), ClusterError> {
+        self.database.state().await.map(drop)
     }
-
-    async fn check_protocol(&self, required: u32) -> std::result::Result<(), ClusterError> {
-        if required > PROTOCOL_VERSIONS.0
-            && self.database.state().await?.known_protocol() < required
-        {
-            return Err(too_old_error());
-        }
-        Ok(())
-    }
-}
-
-fn too_old_error() -> ClusterError {
-    let message = "the database of this node is older than its cluster's schema: upgrade it";
-    ClusterError::new(ErrorCode::Protocol, message)
 }
 
 /// Retries a call until it succeeds.
@@ -190,7 +155,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 entries: batch.to_vec(),
             };
             let results = retry_forever("applying a change", || async {
-                self.check_understood(&request).await?;
+                self.check_protocol().await?;
                 let results = self.database.apply(request.clone()).await?;
                 if results.len() == count {
                     Ok(results)
@@ -229,7 +194,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let bytes = snapshot.into_inner();
         let (header, data) = split_snapshot(&bytes).map_err(|error| corruption_error(&error))?;
         retry_forever("installing a snapshot", || async {
-            self.check_protocol(header.min_protocol).await?;
+            self.check_protocol().await?;
             self.database.install_snapshot(header.clone(), data).await
         })
         .await;

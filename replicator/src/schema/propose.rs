@@ -8,7 +8,7 @@
 //!
 //! An entry in the log of a leader without a majority is committed when the majority returns, however late that is. So a
 //! majority must confirm the leader before each attempt. The proposer asks for that before it sends the change: until
-//! then it knows that no log has it, whatever happens to the connection and whichever release the leader runs.
+//! then it knows that no log has it, whatever happens to the connection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,13 +19,8 @@ use proto::entry::BITS_BELOW_MILLISECONDS;
 use proto::error::{CODE_HEADER, NOT_CHANGED};
 use proto::limits::CheckLimits;
 use proto::v1::change::Kind;
-use proto::v1::{
-    ApplyResult, Change, Introduction, PeerProposeRequest, ProposeRequest, ProposeResponse,
-};
-use proto::{
-    CORRECTIONS_PROTOCOL, ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, SECRETS_PROTOCOL,
-    STREAMS_PROTOCOL,
-};
+use proto::v1::{ApplyResult, Change, PeerProposeRequest, ProposeRequest, ProposeResponse};
+use proto::{ClusterError, ErrorCode};
 use tokio::sync::RwLockReadGuard;
 use tokio::time::Instant;
 
@@ -34,9 +29,7 @@ use super::read_index::{local_read_index, peer_read_index};
 use super::wait_for_peers::wait_applied_on_peers;
 use crate::boxed::BoxFuture;
 use crate::database_monitor::refresh_state;
-use crate::heartbeat::introduction::{
-    local_introduction, local_protocol, releases, sender_address,
-};
+use crate::heartbeat::introduction::sender_address;
 use crate::node::Node;
 use crate::raft::types::{Proposal, ProposalOutcome, Raft};
 
@@ -152,8 +145,8 @@ async fn before<T>(
     })
 }
 
-/// Returns true if a leader may have appended a change although it has failed with this code. Earlier releases say
-/// `NotLeader` also if they are deposed after the append.
+/// Returns true if a leader may have appended a change although it has failed with this code. In doubt, it has:
+/// a client that is told of no change must be able to rely on that.
 fn may_follow_append(code: ErrorCode) -> bool {
     matches!(
         code,
@@ -293,38 +286,6 @@ fn check_version(
     }
 }
 
-/// Rejects the first change that needs a protocol unless every member is known to have it. After that change,
-/// older nodes are no longer admitted, so a member that is down cannot keep a token from being revoked.
-fn check_members_know(node: &Node, protocol: u32, features: &str) -> Result<(), ClusterError> {
-    if local_protocol(node).min >= protocol {
-        return Ok(());
-    }
-    let members = node.raft.view.borrow().members.clone();
-    let addresses = members.iter().map(|member| &member.cluster_addr);
-    for address in addresses {
-        let introduction = if address == node.address() {
-            Some(local_introduction(node))
-        } else {
-            let heartbeat = node.directory.last_heartbeat(address);
-            heartbeat.map(|heartbeat| heartbeat.introduction)
-        };
-        // A replicator knows the version of its database only once that has responded.
-        let has_database = |it: &Introduction| it.sender.as_ref().is_some_and(|it| it.db_id != 0);
-        let cause = match introduction.filter(has_database) {
-            Some(member) if member.protocol.unwrap_or_default().max >= protocol => {
-                continue;
-            }
-            Some(member) => format!("runs an older version ({}): upgrade it", releases(&member)),
-            None => "has not reported its version: start it, or remove it".to_string(),
-        };
-        let message = format!(
-            "all nodes must support {features} before the first is created, but {address} {cause}"
-        );
-        return Err(ClusterError::new(ErrorCode::Protocol, message));
-    }
-    Ok(())
-}
-
 /// Commits a change that the peer `origin` has forwarded.
 ///
 /// # Errors
@@ -335,7 +296,7 @@ pub async fn commit_forwarded(
     origin: &str,
     request: &ProposeRequest,
 ) -> Result<ApplyResult, ClusterError> {
-    // The request may have been delayed, and a peer of an earlier release asks for no confirmation.
+    // The peer has had this leader confirmed, but its request may have been delayed since.
     if local_read_index(raft).await.is_err() {
         return Err(no_leader_error(node));
     }
@@ -378,16 +339,6 @@ pub async fn commit_as_leader(
         // A cluster without an id cannot be distinguished from another one.
         let message = "the cluster is still being formed";
         return Err(ClusterError::new(ErrorCode::NoLeader, message));
-    }
-
-    match kind {
-        Some(Kind::Organization(_)) => {
-            check_members_know(node, ORGANIZATION_PROTOCOL, "tokens and 2.x buckets")?
-        }
-        Some(Kind::Stream(_)) => check_members_know(node, STREAMS_PROTOCOL, "remotes")?,
-        Some(Kind::Secret(_)) => check_members_know(node, SECRETS_PROTOCOL, "secrets")?,
-        Some(Kind::Correction(_)) => check_members_know(node, CORRECTIONS_PROTOCOL, "corrections")?,
-        _ => {}
     }
 
     let change = request.change.as_ref().map(Message::encode_to_vec);

@@ -81,7 +81,7 @@ pub struct DatabaseModel {
     pub requests: Arc<AtomicU64>,
     /// Changes when the database starts, or finds that it lacks points.
     pub syncing_round: Arc<AtomicU64>,
-    /// The protocol version that it reports; 0 for an earlier release.
+    /// The only protocol number that it knows.
     pub protocol: Arc<AtomicU32>,
     pub(super) wal_end: watch::Sender<u64>,
     /// If set, the model also reports its gaps and lets anti-entropy close them.
@@ -105,7 +105,7 @@ impl DatabaseModel {
             reject_status: Arc::default(),
             requests: Arc::default(),
             syncing_round: Arc::default(),
-            protocol: Arc::new(AtomicU32::new(proto::PROTOCOL_VERSIONS.1)),
+            protocol: Arc::new(AtomicU32::new(proto::protocol::PROTOCOL_VERSIONS.max)),
             wal_end: watch::Sender::new(0),
             observer: None,
             drops_writes: false,
@@ -495,12 +495,13 @@ impl DatabaseModel {
             membership: disk.membership.clone(),
             membership_at: disk.membership_position,
             member_list: Some(disk.member_list.clone()),
-            entry_format: 2,
             schema_index: disk.applied.map_or(0, |applied| applied.index),
             syncing: disk.is_syncing || !disk.losses.lost.is_empty(),
             lacks_only_files: !disk.is_syncing,
             syncing_round: self.syncing_round.load(Ordering::Relaxed),
             protocol: self.protocol.load(Ordering::Relaxed),
+            min_protocol: self.protocol.load(Ordering::Relaxed),
+            shared_through: Some(disk.last_position),
             version,
             purged_below: disk.points.purged_below,
             watermarks,

@@ -300,7 +300,6 @@ impl Database for ModelService {
             membership: disk.membership,
             membership_at: disk.membership_position,
             bytes: data.len() as u64,
-            min_protocol: 0,
         };
         let chunks = [
             SnapshotChunk {

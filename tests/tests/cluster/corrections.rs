@@ -1,13 +1,11 @@
 //! Steps of corrections in a cluster, which need the writes of all members.
 
-use std::path::PathBuf;
-
 use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, Reply, wait};
 use serde_json::{Value, json};
 
-use crate::rolling::{WAIT_EQUAL, restart};
-use crate::{COUNT, READ_ALL, assert_mentions, metric, start_with_points};
+use crate::rolling::WAIT_EQUAL;
+use crate::{COUNT, READ_ALL, metric, start_with_points};
 
 /// Sends a step that gives the values of `m` at these times a new content, or none.
 fn send_step(cluster: &Cluster, index: usize, times: &[u64], new: &Value) -> Reply {
@@ -85,51 +83,5 @@ fn step_waits_for_an_undelivered_overwrite_and_its_result_reaches_a_wiped_member
         cluster.nodes[1].wipe();
         cluster.nodes[1].start();
         assert_corrected(&cluster);
-    }
-}
-
-#[test]
-#[ignore = "needs a build without corrections in EARLIER_BUILD"]
-fn first_correction_is_refused_until_all_nodes_are_upgraded_and_then_keeps_older_ones_out() {
-    let earlier = std::env::var_os("EARLIER_BUILD").map(PathBuf::from);
-    assert!(
-        earlier.is_some(),
-        "set EARLIER_BUILD (docs/internals/testing.md)"
-    );
-
-    // Each of them is the older node once, so that it is the leader at times.
-    for old in 0..2 {
-        let new = 1 - old;
-        let mut cluster = Cluster::new(2);
-        cluster.nodes[old].sandbox.other_build.clone_from(&earlier);
-        let mut cluster = start_with_points(cluster);
-
-        for content in [Value::Null, json!("-1")] {
-            let refusal = send_step(&cluster, new, &[5], &content);
-            assert_eq!(refusal.status, 400, "{}", refusal.text());
-            assert_mentions(&refusal.text(), "upgrade");
-        }
-        cluster.wait_for_count(READ_ALL, 100);
-
-        restart(&mut cluster.nodes[old], |node| {
-            node.sandbox.other_build = None
-        });
-        cluster.wait_until_settled();
-        run_step(&cluster, new, &[5], &json!("-1"));
-        cluster.wait_for_count(READ_ALL, 99);
-
-        cluster.nodes[old].kill();
-        cluster.nodes[old].sandbox.other_build.clone_from(&earlier);
-        assert_mentions(
-            &cluster.nodes[old].sandbox.run_until_exit().output,
-            "format 10",
-        );
-
-        cluster.nodes[old].wipe();
-        cluster.nodes[old].start();
-        wait::until("the older node is rejected", RECOVERY_TIMEOUT, || {
-            let log = cluster.nodes[old].replicator_log();
-            log.contains("requires 5: upgrade").then_some(())
-        });
     }
 }

@@ -23,7 +23,6 @@ mod losses;
 mod member_states;
 mod merge;
 mod mirrors;
-mod mixed_versions;
 mod old_names;
 mod one_way;
 mod operator;

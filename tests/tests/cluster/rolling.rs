@@ -109,11 +109,7 @@ fn upgrade_and_rollback_under_writes_lose_nothing() {
             restart(&mut cluster.nodes[index], |node| {
                 node.sandbox.other_build.clone_from(&build);
             });
-            // Only this version can compare nodes that are receiving writes.
-            let mut nodes = cluster.nodes.iter();
-            if let Some(node) = nodes.find(|node| node.sandbox.other_build.is_none()) {
-                node.run(WAIT_EQUAL);
-            }
+            cluster.nodes[index].run(WAIT_EQUAL);
             for asked in 0..3 {
                 remaining -= 1;
                 cluster.change_schema(

@@ -218,10 +218,9 @@ pub fn may_run_continuous_queries(
     };
     let has_complete_peer = sound_peers().any(|other| other.is_whole);
 
-    // A database of an earlier release cannot record these entries as a gap, so they would never arrive. All peers
-    // count here, as they do when the gap is opened. Otherwise the queries would wait for a gap that is never opened.
-    let awaits_silent_origin =
-        !local.database_release.is_empty() && !undelivered(local, peers).is_empty();
+    // All peers count here, as they do when the gap for these entries is opened. Otherwise the queries would wait for a
+    // gap that is never opened.
+    let awaits_silent_origin = !undelivered(local, peers).is_empty();
 
     (local.is_whole || !has_complete_peer)
         && !is_behind(local, sound_peers())

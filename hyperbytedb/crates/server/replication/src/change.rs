@@ -18,7 +18,6 @@ use super::alter_message::encode_pin;
 use super::apply::hex;
 use super::change_message::encode_change;
 use super::cluster::Cluster;
-use super::correction::refusal_by_older_node;
 use super::error::ReplicationError;
 
 /// The time limit of a change. It exceeds the replicator's own limit (10 s), so that the client gets the replicator's
@@ -251,7 +250,7 @@ impl Cluster {
         let response = tokio::time::timeout(CALL_TIMEOUT, replicator.propose(request)).await;
         let response = match response {
             Ok(response) => response
-                .map_err(|status| self.proposal_error(change, status))?
+                .map_err(|status| self.proposal_error(status))?
                 .into_inner(),
             Err(_) => {
                 return Err(ReplicationError::OutcomeUnknown(format!(
@@ -282,13 +281,7 @@ impl Cluster {
     }
 
     /// A replicator that falls silent may have proposed the change, unless it could not even be connected to.
-    fn proposal_error(&self, change: &SchemaChange, status: tonic::Status) -> ReplicationError {
-        if matches!(change, SchemaChange::Correction(_))
-            && let Some(refusal) = refusal_by_older_node(status.clone().into())
-        {
-            return refusal;
-        }
-
+    fn proposal_error(&self, status: tonic::Status) -> ReplicationError {
         let is_unsent = std::iter::successors(status.source(), |&error| error.source())
             .any(|error| error.is::<tonic::ConnectError>());
         let is_definite = is_unsent || status.metadata().contains_key(CODE_HEADER);
@@ -331,7 +324,7 @@ impl Cluster {
         next.max(Version(newest.0.saturating_add(Version::STEP)))
     }
 
-    pub(super) fn uses_organization(&self) -> bool {
+    fn uses_organization(&self) -> bool {
         self.engine
             .with_schema(|schema| !schema.organization.is_unused())
     }

@@ -1,14 +1,13 @@
 //! What a step of a correction needs of the cluster: all earlier writes of all members, and Raft for its removal.
 
 use proto::member::Duty;
-use proto::{ClusterError, ErrorCode};
 use storage::{CorrectionChange, DatabasePin, SchemaChange, Version};
 
 use super::cluster::Cluster;
 use super::error::ReplicationError;
 
 impl Cluster {
-    /// Refuses a step at once while a member is known to be down. The step would only time out, after it has raised the formats.
+    /// Refuses a step at once while a member is known to be down. The step would only time out.
     ///
     /// # Errors
     /// When this node may not change the schema, or another one does not respond.
@@ -33,7 +32,7 @@ impl Cluster {
     /// later delete.
     ///
     /// # Errors
-    /// When a member is too old for corrections, or does not respond in time.
+    /// When a member does not respond in time.
     pub async fn settle_below(
         &self,
         reserved: Version,
@@ -86,18 +85,6 @@ impl Cluster {
             Err(error) => Err(error),
         }
     }
-}
-
-/// Only an upgrade helps against these errors, so a client must not wait for them to pass.
-pub(super) fn refusal_by_older_node(error: ClusterError) -> Option<ReplicationError> {
-    let message = match error.code {
-        ErrorCode::Protocol => error.message,
-        ErrorCode::UnknownChange => "all nodes must support corrections, but this node's replicator or the leader \
-            runs an older version: upgrade it; `hyperbytedb cluster status` shows the version of each node"
-            .to_string(),
-        _ => return None,
-    };
-    Some(ReplicationError::Rejected(message))
 }
 
 fn members_missing(nodes: &str) -> ReplicationError {

@@ -10,7 +10,7 @@ use storage::{ContinuousQuery, LastRun, Result};
 
 use super::cluster::Cluster;
 
-/// The placeholder last-run time of a query that has never succeeded. Older nodes treat it as a run long ago.
+/// The placeholder last-run time of a query that has never succeeded.
 const NEVER: i64 = i64::MIN;
 
 /// The latest outcome of each query that has ever failed on any node, keyed by database and query name. If the query

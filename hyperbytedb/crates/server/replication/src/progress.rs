@@ -37,7 +37,7 @@ pub async fn receive_updates(
 
 async fn apply_update(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<(), Status> {
     let engine = &cluster.engine;
-    // Older replicators do not report the time; the wall clock is used instead.
+    // Without a reported time, the wall clock is used.
     if let Some(clock) = update.clock.filter(|clock| clock.now_ns > 0) {
         engine.set_cluster_time(clock.now_ns, clock.bound_ms);
     }

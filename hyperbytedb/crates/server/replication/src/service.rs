@@ -4,6 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 
 use proto::limits::CheckLimits;
+use proto::protocol::PROTOCOL_VERSIONS;
 use proto::v1::database_server::Database;
 use proto::v1::{
     AcceptedLosses, ApplyRequest, ApplyResponse, ClearLossesRequest, CloseGapsRequest,
@@ -26,9 +27,6 @@ use super::convert::{
 };
 use super::member::decode_fence;
 use super::{anti_entropy, apply, follow, last_runs, progress, snapshot};
-
-/// The format of WAL entries that this version reads and writes.
-const ENTRY_FORMAT: u32 = 2;
 
 /// Serves the replicator's calls.
 pub struct DatabaseService {
@@ -112,7 +110,6 @@ impl DatabaseService {
                     position: origin.watermark.through,
                 })
                 .collect(),
-            entry_format: ENTRY_FORMAT,
             member_list: Some(decode_from_catalog::<MemberList>(
                 applied.members.as_deref(),
             )?),
@@ -126,19 +123,10 @@ impl DatabaseService {
             syncing_round,
             schema_since_ms: oldest_creation.map_or(0, |version| version.millis().max(1)),
             runs_settled_ns: engine.runs_settled_ns(),
-            uses_organization: self.cluster.uses_organization(),
-            uses_streams: self
-                .cluster
-                .engine
-                .with_schema(|schema| schema.organization.streams.is_some()),
-            uses_secrets: self
-                .cluster
-                .engine
-                .with_schema(|schema| schema.organization.secrets.is_some()),
-            uses_corrections: engine.uses_corrections(),
             lacks_only_files: facts.is_some_and(|facts| !facts.is_in_initial_sync),
             shared_through: Some(self.cluster.shared_through()),
-            protocol: proto::PROTOCOL_VERSIONS.1,
+            protocol: PROTOCOL_VERSIONS.max,
+            min_protocol: PROTOCOL_VERSIONS.min,
             release: env!("CARGO_PKG_VERSION").to_string(),
         })
     }

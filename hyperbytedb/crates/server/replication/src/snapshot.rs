@@ -20,19 +20,11 @@ pub fn to_chunks(engine: &Engine) -> Result<Vec<SnapshotChunk>, Status> {
     let (membership, membership_at) = membership(&snapshot.applied)?;
     let data = serde_json::to_vec(&snapshot)
         .map_err(|error| Status::internal(format!("cannot serialize the schema: {error}")))?;
-    let features = proto::SchemaFeatures {
-        organization: !snapshot.organization.is_unused(),
-        streams: snapshot.organization.streams.is_some(),
-        secrets: snapshot.organization.secrets.is_some(),
-        corrections: snapshot.applied.last_removal.is_some()
-            || snapshot.tombstones.iter().any(|(_, it)| it.part.is_some()),
-    };
     let header = SnapshotHeader {
         applied: raft_position(&snapshot.applied),
         membership,
         membership_at,
         bytes: data.len() as u64,
-        min_protocol: features.required_protocol(),
     };
     let first = SnapshotChunk {
         header: Some(header),

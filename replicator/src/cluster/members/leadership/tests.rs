@@ -25,7 +25,6 @@ pub(super) fn healthy_leader_of(count: usize) -> LeadershipView {
         }),
         log_id: 1,
         is_whole: true,
-        database_release: "1".into(),
         hears: all
             .iter()
             .filter(|other| *other != address)

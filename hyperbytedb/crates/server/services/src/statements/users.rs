@@ -105,8 +105,7 @@ pub fn revoke(
     engine: &Engine,
     changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
-    let keeps_admin =
-        revoke.database.is_none() && must_keep_admin(&revoke.user, identity, changes)?;
+    let keeps_admin = revoke.database.is_none() && must_keep_admin(identity, changes);
     changes.apply(&SchemaChange::Revoke {
         user: revoke.user.clone(),
         database: revoke.database.clone(),
@@ -163,23 +162,14 @@ pub fn namesake_warning(user: &str, engine: &Engine) -> Option<String> {
 pub fn drop(name: &str, identity: &Identity, changes: &SchemaChanger) -> Result<(), QueryError> {
     Ok(changes.apply(&SchemaChange::DropUser {
         name: name.to_string(),
-        keeps_admin: must_keep_admin(name, identity, changes)?,
+        keeps_admin: must_keep_admin(identity, changes),
     })?)
 }
 
 /// Returns true if a change must leave an admin, which is so in a cluster with authentication. A standalone node allows
-/// dropping the last one, as InfluxDB does. The change checks the rule when it is applied. It is also checked here,
-/// because nodes of earlier releases would apply it regardless.
-fn must_keep_admin(
-    user: &str,
-    identity: &Identity,
-    changes: &SchemaChanger,
-) -> Result<bool, QueryError> {
-    if *identity == Identity::Server || !changes.is_clustered() {
-        return Ok(false);
-    }
-    changes.resolve(|schema| Ok(schema.check_not_last_admin(user)?))?;
-    Ok(true)
+/// dropping the last one, as InfluxDB does.
+fn must_keep_admin(identity: &Identity, changes: &SchemaChanger) -> bool {
+    *identity != Identity::Server && changes.is_clustered()
 }
 
 /// Returns a warning if any continuous queries or tasks run as `user`, because they will fail once the user is dropped.
