@@ -58,7 +58,9 @@ pub fn leave_out(manifest: &mut Manifest, unreadable: &HashSet<&str>, previous: 
     for (database, tombstone) in needed_tombstones {
         let mut listed = manifest.tombstones.iter();
         if !listed.any(|(name, other)| name == database && other.seq == tombstone.seq) {
-            manifest.add_tombstone(database, tombstone.clone());
+            manifest
+                .tombstones
+                .push((database.clone(), tombstone.clone()));
         }
     }
     manifest.tables.retain(|table| !table.files.is_empty());

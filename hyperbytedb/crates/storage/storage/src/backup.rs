@@ -38,20 +38,8 @@ use crate::ids::CatalogId;
 use crate::parquet::access::DataFiles;
 use crate::table::schema::Schema;
 
-/// The base manifest format, which every release can read.
-pub const MANIFEST_FORMAT: u32 = 1;
-/// The manifest format used if a database has been altered. Older releases would misread such a manifest.
-const MANIFEST_FORMAT_ALTERED: u32 = 2;
-/// The manifest format used if there is a migration. Older releases would misread its tombstones.
-const MANIFEST_FORMAT_MIGRATION: u32 = 3;
-/// The manifest format used if the organization is in use. Older releases would drop its tokens, mappings and tasks.
-const MANIFEST_FORMAT_ORGANIZATION: u32 = 4;
-/// The manifest format used once there has been a remote. Older releases would drop the streams.
-const MANIFEST_FORMAT_STREAMS: u32 = 5;
-/// The manifest format used once there has been a secret. Older releases would drop the secrets.
-const MANIFEST_FORMAT_SECRETS: u32 = 6;
-/// The manifest format used while there is a tombstone of a correction. Older releases would delete its whole time range.
-pub(crate) const MANIFEST_FORMAT_CORRECTIONS: u32 = 7;
+/// The format of the manifests that this build writes. It reads all earlier ones too.
+pub const MANIFEST_FORMAT: u32 = 7;
 
 /// The contents of a backup, with the files that hold them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +48,7 @@ pub struct Manifest {
     /// The id of the catalog that assigned the file ids.
     #[serde(default, rename = "db_id")]
     pub catalog_id: CatalogId,
-    /// See [`Manifest::lineage()`]. Earlier releases ignore it.
+    /// See [`Manifest::lineage()`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lineage: Option<CatalogId>,
     /// Set if the backup holds this database alone.
@@ -81,8 +69,7 @@ pub struct Manifest {
     pub migration: Option<Migration>,
     #[serde(default, skip_serializing_if = "Organization::is_unused")]
     pub organization: Organization,
-    /// Set if the node was in its initial sync, or had yet to flush the end of it. Any table may then lack points. Earlier
-    /// releases ignore it.
+    /// Set if the node was in its initial sync, or had yet to flush the end of it. Any table may then lack points.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_in_initial_sync: bool,
 }
@@ -109,14 +96,6 @@ impl Manifest {
         self.tables.iter().flat_map(|table| &table.files)
     }
 
-    /// Adds a tombstone with the stored name of its database, and raises the format if the tombstone needs that.
-    pub fn add_tombstone(&mut self, database: &str, tombstone: Tombstone) {
-        if tombstone.part.is_some() {
-            self.format = self.format.max(MANIFEST_FORMAT_CORRECTIONS);
-        }
-        self.tombstones.push((database.to_string(), tombstone));
-    }
-
     /// Fails if the manifest was written by a newer release, or if a path leads out of the data directory.
     ///
     /// # Errors
@@ -132,12 +111,12 @@ impl Manifest {
                 message: format!("{:?} is not a valid data file path", file.path),
             });
         }
-        if self.format <= MANIFEST_FORMAT_CORRECTIONS {
+        if self.format <= MANIFEST_FORMAT {
             Ok(())
         } else {
             Err(StorageError::NewerFormat {
                 format: self.format.into(),
-                supported: MANIFEST_FORMAT_CORRECTIONS.into(),
+                supported: MANIFEST_FORMAT.into(),
             })
         }
     }
@@ -275,24 +254,8 @@ impl Engine {
             Some(_) => Organization::default(),
         };
 
-        let stored_names: Vec<String> = databases
-            .iter()
-            .map(|database| database.stored_name().to_string())
-            .collect();
-        let mut manifest = Manifest {
-            format: if organization.secrets.is_some() {
-                MANIFEST_FORMAT_SECRETS
-            } else if organization.streams.is_some() {
-                MANIFEST_FORMAT_STREAMS
-            } else if !organization.is_unused() {
-                MANIFEST_FORMAT_ORGANIZATION
-            } else if schema.migration.is_some() {
-                MANIFEST_FORMAT_MIGRATION
-            } else if databases.iter().any(Database::is_altered) {
-                MANIFEST_FORMAT_ALTERED
-            } else {
-                MANIFEST_FORMAT
-            },
+        let manifest = Manifest {
+            format: MANIFEST_FORMAT,
             migration: migration(&schema, database),
             organization,
             catalog_id: state.identity.read().catalog_id,
@@ -304,17 +267,12 @@ impl Engine {
                 None => schema.users.clone(),
                 Some(_) => Vec::new(),
             },
-            tombstones: Vec::new(),
+            tombstones: tombstones(&schema, &databases),
             databases,
             last_runs: last_runs(&schema, is_selected),
             tables,
             is_in_initial_sync,
         };
-        for name in &stored_names {
-            for tombstone in schema.tombstones(name) {
-                manifest.add_tombstone(name, tombstone.tombstone.clone());
-            }
-        }
 
         Ok(Backup {
             manifest,
@@ -323,6 +281,17 @@ impl Engine {
             file_indexes: OnceLock::new(),
         })
     }
+}
+
+/// The tombstones of some databases, each with the stored name of its database.
+fn tombstones(schema: &Schema, databases: &[Database]) -> Vec<(String, Tombstone)> {
+    let mut tombstones = Vec::new();
+    for name in databases.iter().map(Database::stored_name) {
+        for tombstone in schema.tombstones(name) {
+            tombstones.push((name.to_string(), tombstone.tombstone.clone()));
+        }
+    }
+    tombstones
 }
 
 /// Returns the catalog entry of a file, updated with its current `clean_seq`.

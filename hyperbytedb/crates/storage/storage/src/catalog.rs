@@ -61,34 +61,11 @@ mod upgrade;
 pub use transaction::CatalogTransaction;
 use transaction::{database_key, encode, table_key, with_number};
 
-/// The base format of the records. Version 1 kept tombstones below tables, and did not record its format.
-const FORMAT_BASE: u64 = 2;
-/// Version 2 plus field deletes. Set by the first such delete, so that an older release, which cannot read it, fails
-/// with a clear error.
-const FORMAT_FIELD_DELETES: u64 = 3;
-/// Version 3 plus altered databases (see [`Database::is_altered`]), which an older release would misread. Set when the
-/// first database is altered.
-const FORMAT_ALTERED: u64 = 4;
-/// Version 4 plus a separate record for each measurement rename. Version 4 kept them all in the database's record,
-/// which every rename rewrote. Set by the first rename.
-const FORMAT_RENAME_RECORDS: u64 = 5;
-/// Version 5 plus migrations, whose versions, tombstones and WAL entries an older release would misread. Set when the
-/// first migration is opened.
-const FORMAT_MIGRATION: u64 = 6;
-/// Version 6 plus the organization, whose tokens and bucket ids an older release would ignore or lose. Set by its first
-/// change.
-const FORMAT_ORGANIZATION: u64 = 7;
-/// Version 7 plus replication streams, whose unsent points an older release would remove. Set by the first remote.
-const FORMAT_STREAMS: u64 = 8;
-/// Version 8 plus secrets, which an older release would leave out of backups and snapshots. Set by the first one.
-const FORMAT_SECRETS: u64 = 9;
-/// The releases without secrets are also those that drop the row versions of a standalone node's file when they rewrite
-/// it, which revives overwritten values. Set by the first such file.
-const FORMAT_ROW_VERSIONS: u64 = FORMAT_SECRETS;
-/// Version 9 plus corrections. An older release would take their tombstones for deletes of whole time ranges. Set by the
-/// first such tombstone, and in a cluster by the first step of any correction.
-const FORMAT_CORRECTIONS: u64 = 10;
-pub(crate) const FORMAT_LATEST: u64 = FORMAT_CORRECTIONS;
+/// The oldest format that can be read without an upgrade. Format 1 kept tombstones below tables, and did not record its
+/// number.
+const FORMAT_OLDEST_READABLE: u64 = 2;
+/// The format that [`Catalog::upgrade`] gives every catalog. `docs/reference/format.md` lists what each one adds.
+pub(crate) const FORMAT_LATEST: u64 = 10;
 
 /// The position up to which the WAL is flushed, and the state of the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -281,8 +258,8 @@ impl Catalog {
     /// Fails unless the catalog can be used without an upgrade.
     pub(crate) fn check_format(&self) -> Result<()> {
         match self.format()? {
-            FORMAT_BASE..=FORMAT_LATEST => Ok(()),
-            format if format < FORMAT_BASE => Err(StorageError::OlderFormat { format }),
+            FORMAT_OLDEST_READABLE..=FORMAT_LATEST => Ok(()),
+            format if format < FORMAT_OLDEST_READABLE => Err(StorageError::OlderFormat { format }),
             format => Err(StorageError::NewerFormat {
                 format,
                 supported: FORMAT_LATEST,
@@ -304,10 +281,6 @@ impl Catalog {
             Some(value) => decode("the catalog's format", &value),
             None => Ok(1),
         }
-    }
-
-    pub(crate) fn has_format_of_corrections(&self) -> Result<bool> {
-        Ok(self.format()? >= FORMAT_CORRECTIONS)
     }
 
     /// # Errors
@@ -337,12 +310,8 @@ impl Catalog {
     ///
     /// # Errors
     /// When they cannot be written.
-    pub fn commit(&self, mut transaction: CatalogTransaction) -> Result<()> {
+    pub fn commit(&self, transaction: CatalogTransaction) -> Result<()> {
         let mut commits = self.commits.lock();
-        let format = transaction.format;
-        if format > FORMAT_BASE && format > self.format()? {
-            transaction.put(RecordKind::Format.key(), &format);
-        }
         let identity = transaction.identity;
         let mut batch = transaction.into_batch()?;
 
@@ -443,7 +412,7 @@ impl Catalog {
         Ok(databases)
     }
 
-    /// Returns the stored state of the wall clock, or `None` for a catalog from an older release that did not store it.
+    /// Returns the stored state of the wall clock, or `None` for an older catalog, which lacks it.
     ///
     /// # Errors
     /// When the record cannot be read.

@@ -11,10 +11,10 @@ pub struct FormatVersions {
 }
 
 impl FormatVersions {
-    /// The newest formats that this build reads.
+    /// The formats that this build writes, which are the newest that it reads.
     pub const LATEST: Self = Self {
         catalog: crate::catalog::FORMAT_LATEST,
         wal: crate::wal::ENTRY_FORMAT,
-        backup_manifest: crate::backup::MANIFEST_FORMAT_CORRECTIONS,
+        backup_manifest: crate::backup::MANIFEST_FORMAT,
     };
 }

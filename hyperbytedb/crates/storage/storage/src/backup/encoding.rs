@@ -1,5 +1,5 @@
 //! The stored form of a manifest: JSON whose last member, `checksum`, is the CRC-32C of all bytes before that member.
-//! Earlier releases write no such member, and ignore it.
+//! Older manifests have no such member.
 
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -58,7 +58,7 @@ impl Manifest {
         if stored == expected.as_bytes() {
             return Ok(manifest);
         }
-        // If the member's name is damaged, its value still shows that this is no manifest of an earlier release.
+        // If the member's name is damaged, its value still shows that this is no older manifest.
         let has_value = stored.ends_with(&expected.as_bytes()[BEFORE_DIGITS.len()..]);
         let member: ChecksumMember = parse_stored_json(bytes).map_err(corrupt)?;
         if has_value || member.checksum.is_some() {

@@ -186,7 +186,6 @@ pub(super) fn create_catalog(config: &EngineConfig, manifest: &Manifest) -> Resu
         });
     }
     catalog.upgrade(0)?;
-    catalog.protect_row_versions(config.layout, manifest.files())?;
     Ok(catalog)
 }
 

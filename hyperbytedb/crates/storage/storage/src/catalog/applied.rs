@@ -29,7 +29,7 @@ pub struct LastApplied {
     /// points older than this version can only arrive in files.
     #[serde(default)]
     pub purged_below: Version,
-    /// No purged tombstone has a higher version. Earlier releases do not record it.
+    /// No purged tombstone has a higher version. It is absent in older records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub newest_purged: Option<Version>,
     /// The members at that time, in the encoding of the consensus layer.

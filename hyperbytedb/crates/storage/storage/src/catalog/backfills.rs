@@ -2,8 +2,8 @@
 //!
 //! A backfill changes after every step. The record of its database contains all queries and all other backfills, so
 //! rewriting it each time would take time quadratic in the number of backfills. Each backfill therefore has its own
-//! record. As in older releases, the database's record also contains the backfills as of its last write, but a
-//! backfill's own record takes precedence.
+//! record. The database's record also contains the backfills as of its last write, but a backfill's own
+//! record takes precedence.
 
 use std::collections::{HashMap, HashSet};
 
@@ -42,7 +42,7 @@ impl Catalog {
         let prefix = database_key(RecordKind::Backfill, &database.name);
         self.kv.scan_prefix(&prefix, |_, value| {
             let backfill: Backfill = decode("a backfill", value)?;
-            // Ignore the records of dropped queries, which older releases leave behind.
+            // Ignore the records of dropped queries, which older catalogs may have.
             if queries.contains(&backfill.query) {
                 latest.insert(backfill.query.clone(), backfill);
             }

@@ -35,7 +35,7 @@ impl CommitCounter {
             .transpose()?;
         let count = match kv.get(&RecordKind::Commits.key())? {
             Some(value) => decode("the count of transactions", &value)?,
-            // Earlier versions did not count.
+            // Older catalogs have no count.
             None => 0,
         };
         Ok(Self {

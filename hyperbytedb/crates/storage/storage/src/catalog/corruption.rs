@@ -1,5 +1,5 @@
 //! The records of corrupt data files. They are separate from the files' own records, which summaries and the S3 mirror
-//! rely on never to change. Older releases ignore them.
+//! rely on never to change.
 
 use serde::{Deserialize, Serialize};
 

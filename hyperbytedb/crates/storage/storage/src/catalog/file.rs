@@ -43,7 +43,7 @@ pub struct FileEntry {
     /// Tombstones up to this sequence number hide nothing in the file.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub clean_seq: u64,
-    /// Checksums (CRC-32C) of each MiB; empty for files of earlier versions.
+    /// Checksums (CRC-32C) of each MiB; empty for older files.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub crc32c: Vec<u32>,
 }

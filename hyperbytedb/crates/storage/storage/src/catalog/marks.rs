@@ -3,8 +3,6 @@
 //! Every commit stores a new mark, and forgets the previous one unless an export has it. Handing a mark out thus writes
 //! nothing, and works on a full disk. An export may come back after any time, so its marks stay for good. The mirror
 //! needs a new mark every few seconds, so its marks stay only for as long as a bucket may be put back to one of them.
-//!
-//! Earlier releases ignore these records, so the catalog's format stays the same.
 
 use std::time::SystemTime;
 
@@ -21,12 +19,12 @@ use crate::kv::KvStore;
 const HOUR_MS: u64 = 3_600_000;
 /// How long the mirror's marks stay. A bucket that is restored from a snapshot has an earlier one.
 const MIRROR_MARK_LIFETIME_MS: u64 = 30 * 24 * HOUR_MS;
-/// A mark of the mirror is stored with its time. A value below this one is a serial number from an earlier release.
+/// A mark of the mirror is stored with its time. A value below this one is a serial number, as in older catalogs.
 const MIN_MARK_TIME_MS: u64 = 1_000_000_000_000;
 
 /// The marks that have no record of their own yet.
 pub(super) struct RecentMarks {
-    /// That of the last commit; `None` until this release has made one.
+    /// That of the last commit; `None` until a commit has stored one.
     newest: Option<Mark>,
     /// The marks that a copy may have. The next commit stores them for good.
     handed_out: Vec<Mark>,

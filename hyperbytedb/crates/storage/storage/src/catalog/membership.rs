@@ -1,5 +1,4 @@
-//! The records about this node's place in its cluster. Unlike the schema, they differ between nodes. Earlier releases
-//! ignore those that they do not know, so the catalog's format stays the same.
+//! The records about this node's place in its cluster. Unlike the schema, they differ between nodes.
 
 use super::kind::RecordKind;
 use super::{Catalog, CatalogTransaction, decode};

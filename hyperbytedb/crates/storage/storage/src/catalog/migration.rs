@@ -21,7 +21,7 @@ use super::database::PolicyChange;
 use super::kind::RecordKind;
 use super::permission::ResourceId;
 use super::record::Privilege;
-use super::{Catalog, CatalogTransaction, FORMAT_MIGRATION, decode};
+use super::{Catalog, CatalogTransaction, decode};
 use crate::clock::Version;
 use crate::clock::migrated::MigrationVersions;
 use crate::error::{MigrationError, Result};
@@ -276,7 +276,6 @@ impl CatalogTransaction {
             return self.batch.delete(RecordKind::Migration.key());
         };
         self.put(RecordKind::Migration.key(), migration);
-        self.format = self.format.max(FORMAT_MIGRATION);
     }
 
     /// Removes what earlier builds recorded about the time ranges that they had verified.

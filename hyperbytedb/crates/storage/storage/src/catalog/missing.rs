@@ -1,6 +1,7 @@
 //! The record of what a cluster node may lack. Any source may add to it. Only a repair or an operator takes from it.
 //!
-//! Earlier releases know only the kind `Syncing`, which is kept up to date for them, and ignore the other keys.
+//! The kind `Syncing` also lists the tables with losses. Older catalogs have only that list, so it is the only durable
+//! record of a loss that they have noted, and must be kept up to date.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -80,7 +81,7 @@ impl MissingPoints {
 }
 
 impl Catalog {
-    /// Returns the record, and the tables in which an earlier release has noted a loss without describing it.
+    /// Returns the record, and the tables in which an older catalog notes a loss without describing it.
     ///
     /// # Errors
     /// When a record cannot be read.

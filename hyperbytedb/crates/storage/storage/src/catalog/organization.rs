@@ -1,7 +1,6 @@
 //! What InfluxDB 2.x adds to the schema: one organization with its tokens, mappings, tasks, streams and secrets.
 //!
-//! The first change of any of it stores the organization's profile. That raises the formats of the catalog and of
-//! backups, and the lowest protocol version of the cluster. Until then, an older release can take over.
+//! The first change of any of it stores the organization's profile.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +15,7 @@ use super::secret::Secrets;
 use super::stream::Streams;
 use super::task::Task;
 use super::transaction::with_number;
-use super::{
-    Catalog, CatalogTransaction, FORMAT_ORGANIZATION, FORMAT_SECRETS, FORMAT_STREAMS, decode,
-};
+use super::{Catalog, CatalogTransaction, decode};
 use crate::error::Result;
 
 /// The id of an organization that has not been given one.
@@ -255,17 +252,14 @@ impl CatalogTransaction {
 
     pub fn put_secrets(&mut self, secrets: &Secrets) {
         self.put(RecordKind::Secrets.key(), secrets);
-        self.format = self.format.max(FORMAT_SECRETS);
     }
 
     pub fn put_streams(&mut self, streams: &Streams) {
         self.put(RecordKind::Streams.key(), streams);
-        self.format = self.format.max(FORMAT_STREAMS);
     }
 
     pub fn put_profile(&mut self, profile: &OrganizationProfile) {
         self.put(RecordKind::Organization.key(), profile);
-        self.format = self.format.max(FORMAT_ORGANIZATION);
     }
 
     pub fn put_token(&mut self, token: &Token) {

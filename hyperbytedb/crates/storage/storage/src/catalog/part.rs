@@ -5,8 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::clock::Version;
 
-/// Narrows a tombstone to single values of one series. An earlier release would ignore it and delete the whole time
-/// range, so everything that stores or sends one raises its format.
+/// Narrows a tombstone to single values of one series.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TombstonePart {
     /// Only values with lower versions are hidden. The correction has compared exactly those.

@@ -2,7 +2,7 @@
 //!
 //! A start skips those entries, but a rebuild of the catalog replays them, to get back the points of a damaged file. Without
 //! these records, it would also bring back what was deleted or corrected. They also tell whether the WAL covers that file
-//! (`damage::removals`). Older releases ignore them.
+//! (`damage::removals`).
 
 use super::kind::RecordKind;
 use super::record::Tombstone;

@@ -385,8 +385,8 @@ pub struct User {
     pub login: Option<Box<V1Login>>,
 }
 
-/// What makes a user one of InfluxDB 2.x's logins for 1.x clients. Earlier versions ignore it and see an ordinary user,
-/// which therefore has no permissions while the login is inactive.
+/// What makes a user one of InfluxDB 2.x's logins for 1.x clients. The stored user has no permissions while the login
+/// is inactive.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct V1Login {
     /// The name that clients send. The user has another one if this was taken.

@@ -1,11 +1,11 @@
 //! Reads JSON that may hold tombstones: the records of the catalog, schema snapshots and manifests.
 //!
-//! Earlier builds stored conditions that are deeper than the 127 levels that `serde_json` reads by default. Raft entries
-//! must keep that default, or members of two versions would disagree on whether a delete applies.
+//! Older records may have conditions that are deeper than the 127 levels that `serde_json` reads by default. Raft entries
+//! must keep that default, or a replayed log would apply a delete that its members once rejected.
 
 use serde::de::DeserializeOwned;
 
-/// Earlier builds accepted 500 levels of `AND` and `OR`, each of which is an object with an array. The rest is for the
+/// Older conditions have up to 500 levels of `AND` and `OR`, each of which is an object with an array. The rest is for the
 /// records around them.
 const MAX_LEVELS: usize = 1024;
 /// Enough for [`MAX_LEVELS`], also in an unoptimized build.

@@ -100,7 +100,7 @@ pub struct StreamProgress {
     pub refusals: Option<Refusals>,
     /// The points that expired before they were sent.
     pub expired_points: u64,
-    /// The policy for which `first_time_ns` holds. Earlier versions did not record it.
+    /// The policy for which `first_time_ns` holds. It is absent in older records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retention: Option<SeenRetention>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -33,7 +33,7 @@ pub struct Task {
     /// The latest runs, in the order in which they ended. The last one that lost requests and the last one that skipped
     /// others stay, however old they are.
     pub finished: Vec<FinishedRun>,
-    /// The requests that all runs have lost. Earlier versions neither write nor read it.
+    /// The requests that all runs have lost. It is absent in older records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lost_requests: Option<u64>,
 }
@@ -79,7 +79,7 @@ pub struct RequestedRun {
     pub id: u64,
     pub scheduled_for_ns: i64,
     pub requested_ns: i64,
-    /// The run has only the rights that this and the task's owner share. Earlier versions neither write nor read it.
+    /// The run has only the rights that this and the task's owner share. It is absent in older records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requester: Option<TaskOwner>,
 }
@@ -96,12 +96,12 @@ pub struct FinishedRun {
     pub finished_ns: i64,
     /// The earlier runs that were left out because they were too old.
     pub skipped: u64,
-    /// The notifications that were not sent, because the run was too late. Earlier versions neither write nor read it.
+    /// The notifications that were not sent, because the run was too late. It is absent in older records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale_requests: Option<u64>,
     /// `None` after a success.
     pub error: Option<String>,
-    /// `None` for a canceled run. Earlier versions neither write nor read it.
+    /// `None` for a canceled run. It is absent in older records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub report: Option<RunReport>,
 }
@@ -119,7 +119,7 @@ pub struct RunReport {
     pub warning: Option<String>,
     /// True if the run is made again, so that its requests are not lost yet.
     pub is_retried: bool,
-    /// `None` unless the task is an alert. Earlier versions neither write nor read it.
+    /// `None` unless the task is an alert. It is absent in older records.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub alert: Option<AlertReport>,
 }

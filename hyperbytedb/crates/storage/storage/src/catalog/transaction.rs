@@ -10,11 +10,8 @@ use super::database::Database;
 use super::file::FileEntry;
 use super::kind::RecordKind;
 use super::names::MeasurementNames;
-use super::record::{LastRun, TableName, Tombstone, TombstoneKind, User};
-use super::{
-    CatalogIdentity, FORMAT_ALTERED, FORMAT_CORRECTIONS, FORMAT_FIELD_DELETES,
-    FORMAT_RENAME_RECORDS, FlushPosition, GarbageRecord, TableRecord,
-};
+use super::record::{LastRun, TableName, Tombstone, User};
+use super::{CatalogIdentity, FlushPosition, GarbageRecord, TableRecord};
 use crate::clock::trust::ClockRecord;
 use crate::error::{Result, StorageError};
 use crate::wal::Watermarks;
@@ -25,8 +22,6 @@ pub struct CatalogTransaction {
     pub(super) batch: WriteBatch,
     /// The identity that the transaction gives the catalog.
     pub(super) identity: Option<CatalogIdentity>,
-    /// The minimum catalog format that these records require.
-    pub(super) format: u64,
     /// Why a record is missing from the batch.
     error: Option<StorageError>,
 }
@@ -120,9 +115,6 @@ impl CatalogTransaction {
 
     pub fn put_last_applied(&mut self, applied: &LastApplied) {
         self.put(RecordKind::Applied.key(), applied);
-        if applied.last_removal.is_some() {
-            self.format = self.format.max(FORMAT_CORRECTIONS);
-        }
     }
 
     /// Adds a result, which replaces the oldest one.
@@ -154,9 +146,6 @@ impl CatalogTransaction {
             ..database.clone()
         };
         self.put(database_key(RecordKind::Database, &database.name), &record);
-        if database.is_altered() {
-            self.format = self.format.max(FORMAT_ALTERED);
-        }
     }
 
     /// Writes the record of the database's measurement rename at `index`.
@@ -167,7 +156,6 @@ impl CatalogTransaction {
                 index as u64,
             );
             self.put(key, rename);
-            self.format = self.format.max(FORMAT_RENAME_RECORDS);
         }
     }
 
@@ -279,11 +267,6 @@ impl CatalogTransaction {
     pub fn put_tombstone(&mut self, database: &str, tombstone: &Tombstone) {
         let key = with_number(database_key(RecordKind::Tombstone, database), tombstone.seq);
         self.put(key, tombstone);
-        match tombstone.kind() {
-            TombstoneKind::Delete => {}
-            TombstoneKind::DropFields(_) => self.format = self.format.max(FORMAT_FIELD_DELETES),
-            TombstoneKind::Part(_) => self.format = self.format.max(FORMAT_CORRECTIONS),
-        }
     }
 
     pub fn remove_tombstone(&mut self, database: &str, seq: u64) {

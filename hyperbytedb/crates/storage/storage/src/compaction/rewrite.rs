@@ -106,7 +106,7 @@ pub(crate) fn run_without(
     };
     let throttle = Throttle::new(state, &inputs.files, is_urgent);
     let result = write_outputs(state, table, job, &inputs, &mut pending.files, throttle)
-        .and_then(|()| replace_inputs(state, table, job, &inputs, &mut pending));
+        .and_then(|()| replace_inputs(state, table, &inputs, &mut pending));
     let files = result.map_err(|error| attribute_error(state, &inputs, error))?;
     let total = |metric: fn(&FileEntry) -> u64, files: &[FileEntry]| files.iter().map(metric).sum();
     Ok(CompactionStats {
@@ -421,17 +421,9 @@ impl<'a> OutputWriters<'a> {
 fn replace_inputs(
     state: &EngineState,
     table: &Table,
-    job: &CompactionJob,
     inputs: &CompactionInputs,
     pending: &mut PendingFiles<'_>,
 ) -> std::result::Result<Vec<FileEntry>, CompactionError> {
-    if job.keeps_versions {
-        let layout = state.config.layout;
-        state
-            .catalog
-            .protect_row_versions(layout, pending.files.iter())?;
-    }
-
     let ids: Vec<u64> = inputs.files.iter().map(|file| file.id).collect();
     // Under this lock no table can be dropped between the check and the commit.
     let positions = state.positions.lock();

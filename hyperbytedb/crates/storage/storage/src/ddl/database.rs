@@ -66,7 +66,7 @@ pub(crate) fn drop_database(
     let now_ns = version.time_ns();
     let target = state.schema.read().write_target(name, now_ns).cloned();
     let Ok(mut database) = target else {
-        // Commit anyway, so that the schema index advances as it does on nodes that run older releases.
+        // Commit anyway. This entry has always advanced the schema index, and all members must reach the same one.
         return context.commit(state, CatalogTransaction::default());
     };
     if database.name != name {

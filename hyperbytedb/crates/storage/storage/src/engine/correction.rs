@@ -18,13 +18,6 @@ impl Engine {
         correction::describe_database(&self.state, database)
     }
 
-    /// Returns true if a node that does not know corrections would misread this one's schema. A single node may have
-    /// brought their tombstones into a cluster that has had no correction itself.
-    #[must_use]
-    pub fn uses_corrections(&self) -> bool {
-        self.last_applied().last_removal.is_some() || self.has_correction_tombstones()
-    }
-
     #[must_use]
     pub fn has_correction_tombstones(&self) -> bool {
         self.with_schema(|schema| correction::stored_parts(schema).next().is_some())

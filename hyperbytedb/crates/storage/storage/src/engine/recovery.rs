@@ -116,12 +116,6 @@ pub(crate) fn recover(
         truncate(state)?;
     }
 
-    // Earlier builds stored files with row versions without raising the format.
-    let entries = files.iter().map(|file| &***file);
-    state
-        .catalog
-        .protect_row_versions(state.config.layout, entries)?;
-
     clean_up_deletes(state);
     Ok(sweep)
 }

@@ -15,7 +15,7 @@ pub struct Completeness {
     pub is_in_initial_sync: bool,
     pub has_gaps: bool,
     pub lost: Vec<LostPoints>,
-    /// Lost points that may have reached no node that is left. Earlier releases report none.
+    /// Lost points that may have reached no node that is left.
     #[serde(default)]
     pub warnings: Vec<LostPoints>,
 }

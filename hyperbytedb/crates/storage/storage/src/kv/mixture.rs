@@ -17,8 +17,7 @@ use super::directory::{CURRENT_FILE, parse_manifest_number};
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 
-/// Separates a MANIFEST's name from its length. With this one, `restore --force` of earlier releases removes the marker
-/// along with its store.
+/// Separates a MANIFEST's name from its length. Existing markers have it, so it cannot change.
 const SEPARATOR: &str = ".old.";
 
 /// How far the MANIFEST of a store has come. It only ever increases.

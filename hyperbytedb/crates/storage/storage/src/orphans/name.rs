@@ -3,9 +3,9 @@
 use crate::error::Result;
 use crate::files::{LocalStore, with_next_file_id};
 
-/// An orphan that is known to be a copy. With this ending, earlier releases remove it in time too.
+/// An orphan that is known to be a copy.
 pub const COPY_SUFFIX: &str = ".copy.orphan";
-/// An orphan that may have the only copy of its points. Earlier releases leave it alone.
+/// An orphan that may have the only copy of its points.
 pub const KEPT_SUFFIX: &str = ".kept";
 /// Earlier releases gave this suffix to every orphan.
 const UNJUDGED_SUFFIX: &str = ".orphan";

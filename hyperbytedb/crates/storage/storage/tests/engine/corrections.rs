@@ -1,5 +1,5 @@
-//! Single steps of corrections: what they spare, what they refuse, and which formats they raise. `model::corrections`
-//! mixes them with everything else.
+//! Single steps of corrections: what they spare and what they refuse. `model::corrections` mixes them with everything
+//! else.
 
 mod raft;
 
@@ -323,29 +323,21 @@ fn step_that_reads_too_long_is_refused_unless_it_cannot_be_halved() {
 /// The fixture was left by killing the last build without corrections. It has a secret. Its file has the values 1 to 4
 /// at those times, of which a tombstone hides the first. The value 5 is only in the WAL.
 #[test]
-fn format_9_stays_until_the_first_removal_and_manifests_follow_its_tombstone() {
+fn format_9_keeps_its_values_and_takes_corrections() {
     let directory = copy_fixture("format-9");
     let open = || Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
     let values = || Vec::from_iter(visible_values(&open(), "m").into_values());
-    let formats = || {
-        let manifest = open().backup(None).unwrap().manifest.format;
-        let catalog = rocksdb::DB::open_default(directory.path().join("meta")).unwrap();
-        (catalog.get(b"v").unwrap().unwrap(), manifest)
-    };
     assert_eq!(values(), [2.0, 3.0, 4.0, 5.0].map(float));
 
     run(&open(), &[("", 2, "v", "2", "20")]);
-    assert_eq!(formats(), (b"9".to_vec(), 6));
 
     // The purge of the fixture's tombstone is due. It is done first, so that it cannot take the new tombstone with it.
     let engine = open();
     engine.compact(None).unwrap();
     run(&engine, &[("", 3, "v", "3", "")]);
     drop(engine);
-    assert_eq!(formats(), (b"10".to_vec(), 7));
     assert_eq!(values(), [20.0, 4.0, 5.0].map(float));
 
     open().compact(None).unwrap();
-    assert_eq!(formats(), (b"10".to_vec(), 6));
     assert_eq!(values(), [20.0, 4.0, 5.0].map(float));
 }

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{Value, batch, delete, float, table, visible_values, visible_values_in, write};
+use storage::backup::restore;
 use storage::{
-    Engine, EngineConfig, MeasurementRename, NameChange, PolicyChange, SchemaChange,
-    SeriesPredicate, StorageError, TableName, TimeSpan,
+    Engine, EngineConfig, FormatVersions, MeasurementRename, NameChange, PolicyChange,
+    SchemaChange, SeriesPredicate, StorageError, TableName, TimeSpan, set_password_offline,
 };
 
 fn fixture(format: &str) -> PathBuf {
@@ -37,6 +38,11 @@ fn copy_directory(from: &Path, to: &Path) {
 
 fn open(directory: &Path) -> Engine {
     Engine::open(EngineConfig::in_directory(directory)).unwrap()
+}
+
+fn stored_format(directory: &Path) -> Option<Vec<u8>> {
+    let catalog = rocksdb::DB::open_default(directory.join("meta")).unwrap();
+    catalog.get(b"v").unwrap()
 }
 
 const BASE_TIME: i64 = 1_600_000_000_000_000_000;
@@ -156,17 +162,12 @@ fn newer_catalog_format_is_rejected() {
 /// The fixture was left by killing the last build that had no renames. A file holds two integers and a dropped field.
 /// A third integer is only in the WAL.
 #[test]
-fn format_3_is_upgraded_to_5_by_the_first_rename() {
+fn format_3_keeps_its_dropped_field_hidden_through_a_rename() {
     let directory = copy_fixture("format-3");
-    let format = || {
-        let catalog = rocksdb::DB::open_default(directory.path().join("meta"));
-        catalog.unwrap().get(b"v").unwrap().unwrap()
-    };
     let values = |measurement| {
         Vec::from_iter(visible_values(&open(directory.path()), measurement).into_values())
     };
     assert_eq!(values("m"), [1, 3, 2].map(Value::Int));
-    assert_eq!(format(), b"3");
     let name = NameChange {
         from: "m".into(),
         to: "n".into(),
@@ -181,7 +182,6 @@ fn format_3_is_upgraded_to_5_by_the_first_rename() {
         .apply_change(&SchemaChange::RenameMeasurement(rename))
         .unwrap();
     assert_eq!(values("n"), [1, 3, 2].map(Value::Int));
-    assert_eq!(format(), b"5");
 }
 
 /// The fixture was left by killing the last build that stored renames in the database record. It has this history:
@@ -189,28 +189,119 @@ fn format_3_is_upgraded_to_5_by_the_first_rename() {
 /// - The measurement `a` was renamed to `b` and then to `c`, and the old name `b` was freed.
 /// - The field of `c` was altered to float. Its value 3 is only in the WAL.
 /// - The measurement `x` was renamed to `y`.
-#[test]
-fn names_types_and_forwarding_survive_the_upgrade_from_format_4() {
-    let directory = copy_fixture("format-4");
-    let check = |engine: &Engine| {
-        let values =
-            |measurement| Vec::from_iter(visible_values(engine, measurement).into_values());
-        assert_eq!(values("c"), [1.0, 2.0, 3.0].map(float));
-        assert_eq!(values("y"), [float(9.0)]);
-        engine.with_schema(|schema| {
-            let names = &schema.write_target("first", 1).unwrap().measurement_names;
-            let forwarded = ["a", "b", "x"].map(|old| names.forwarded(old, 1));
-            assert_eq!((names.len(), forwarded), (3, [Some("c"), None, Some("y")]));
-        });
-    };
-    check(&open(directory.path()));
-    let engine = open(directory.path());
+fn check_format_4(engine: &Engine) {
+    let values = |measurement| Vec::from_iter(visible_values(engine, measurement).into_values());
+    assert_eq!(values("c"), [1.0, 2.0, 3.0].map(float));
+    assert_eq!(values("y"), [float(9.0)]);
+    engine.with_schema(|schema| {
+        let names = &schema.write_target("first", 1).unwrap().measurement_names;
+        let forwarded = ["a", "b", "x"].map(|old| names.forwarded(old, 1));
+        assert_eq!((names.len(), forwarded), (3, [Some("c"), None, Some("y")]));
+    });
+}
+
+fn check_upgrade_from_format_4(directory: &Path) {
+    check_format_4(&open(directory));
+
     // Creating a policy rewrites the database record in the new format, which no longer contains the renames.
-    engine
+    open(directory)
         .create_policy("db", "two", &PolicyChange::default())
         .unwrap();
-    drop(engine);
-    check(&open(directory.path()));
+    check_format_4(&open(directory));
+}
+
+#[test]
+fn names_types_and_forwarding_survive_the_upgrade_from_format_4() {
+    check_upgrade_from_format_4(copy_fixture("format-4").path());
+}
+
+#[test]
+fn renames_of_format_4_survive_a_password_reset_before_the_upgrade() {
+    let directory = copy_fixture("format-4");
+    // The fixture has no user, and a start would upgrade it.
     let catalog = rocksdb::DB::open_default(directory.path().join("meta")).unwrap();
-    assert_eq!(catalog.get(b"v").unwrap().unwrap(), b"5");
+    let user = r#"{"name":"amy","hash":"old","admin":true,"privileges":{},"created":0}"#;
+    catalog.put(b"u\0\0\0\x03amy", user).unwrap();
+    drop(catalog);
+
+    let config = EngineConfig::in_directory(directory.path());
+    set_password_offline(&config, "amy", "new").unwrap();
+
+    check_upgrade_from_format_4(directory.path());
+    open(directory.path()).with_schema(|schema| assert_eq!(schema.users[0].hash, "new"));
+}
+
+/// The fixture was left by killing the last build that raised the format only on a feature's first use. Its file has
+/// the values 1 to 4 at those times. Corrections have changed the first to 10, and removed the second. The value 5 is
+/// only in the WAL.
+#[test]
+fn format_10_keeps_its_corrections() {
+    let directory = copy_fixture("format-10");
+    let values = || Vec::from_iter(visible_values(&open(directory.path()), "m").into_values());
+    assert_eq!(values(), [10.0, 3.0, 4.0, 5.0].map(float));
+
+    open(directory.path()).compact(None).unwrap();
+    assert_eq!(values(), [10.0, 3.0, 4.0, 5.0].map(float));
+}
+
+#[test]
+fn every_fixture_has_the_newest_format_after_a_start_and_the_same_contents_after_a_second() {
+    let latest = FormatVersions::LATEST;
+    let contents = |directory: &Path| {
+        let engine = open(directory);
+        let (databases, tables) =
+            engine.with_schema(|schema| (schema.databases.clone(), schema.tables(None)));
+        let values: Vec<_> = tables
+            .iter()
+            .map(|table| visible_values_in(&engine, &table.name(), TimeSpan::ALL))
+            .collect();
+        assert!(values.iter().any(|values| !values.is_empty()));
+        let manifest_format = engine.backup_without_flush(None).unwrap().manifest.format;
+        assert_eq!(manifest_format, latest.backup_manifest);
+        (databases, values)
+    };
+
+    for format in 1..=latest.catalog {
+        let directory = copy_fixture(&format!("format-{format}"));
+        let recorded = (format > 1).then(|| format.to_string().into_bytes());
+        assert_eq!(stored_format(directory.path()), recorded);
+
+        let first = contents(directory.path());
+        let expected = latest.catalog.to_string().into_bytes();
+        assert_eq!(stored_format(directory.path()), Some(expected), "{format}");
+        assert_eq!(contents(directory.path()), first, "{format}");
+    }
+}
+
+#[test]
+fn new_and_restored_catalogs_have_the_newest_format() {
+    let [new, restored] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let manifest = open(new.path()).backup(None).unwrap().manifest.clone();
+    let config = EngineConfig::in_directory(restored.path());
+    fs::create_dir_all(&config.data_dir).unwrap();
+    restore(&config, &manifest).unwrap();
+
+    let expected = Some(FormatVersions::LATEST.catalog.to_string().into_bytes());
+    assert_eq!(stored_format(new.path()), expected);
+    assert_eq!(stored_format(restored.path()), expected);
+}
+
+#[test]
+fn upgrade_beside_the_wal_of_another_node_leaves_that_wal_as_it_was() {
+    let [old, other] = ["format-9", "format-10"].map(copy_fixture);
+    let mixed = EngineConfig {
+        wal_dir: other.path().join("wal"),
+        ..EngineConfig::in_directory(old.path())
+    };
+    let wal_records = || {
+        let wal = rocksdb::DB::open_default(other.path().join("wal")).unwrap();
+        let records = wal.iterator(rocksdb::IteratorMode::Start);
+        records.collect::<Result<Vec<_>, _>>().unwrap()
+    };
+    let before = wal_records();
+
+    let error = Engine::open(mixed).err().unwrap();
+
+    assert!(matches!(error, StorageError::ForeignWal { .. }), "{error}");
+    assert_eq!(wal_records(), before);
 }

@@ -52,7 +52,6 @@ mod repair_chunks;
 mod replicate;
 mod restarts;
 mod retention;
-mod row_versions;
 mod schema_simulation;
 mod secrets;
 mod small_tables;

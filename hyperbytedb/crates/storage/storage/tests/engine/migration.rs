@@ -216,8 +216,6 @@ fn format_5_tombstone_does_not_hide_migrated_points() {
     assert_eq!(values(&engine), [9.0, 2.0, 3.0].map(float));
     drop(engine);
     assert_eq!(values(&open()), [9.0, 2.0, 3.0].map(float));
-    let catalog = rocksdb::DB::open_default(directory.path().join("meta")).unwrap();
-    assert_eq!(catalog.get(b"v").unwrap().unwrap(), b"6");
 }
 
 fn migrate_one_value(engine: &Engine) -> VisibleValues {

@@ -60,12 +60,8 @@ fn has_token_and_mapping(engine: &Engine) -> [bool; 2] {
 /// The fixture was left by killing the last build without tokens, during a migration. Its database was renamed from
 /// `first`. One of its two points is only in the WAL.
 #[test]
-fn format_6_stays_until_the_first_token() {
+fn format_6_keeps_its_migration_and_bucket_id_and_takes_a_token() {
     let directory = copy_fixture("format-6");
-    let format = || {
-        let catalog = rocksdb::DB::open_default(directory.path().join("meta"));
-        catalog.unwrap().get(b"v").unwrap().unwrap()
-    };
     let check = |engine: &Engine| {
         assert!(
             visible_values(engine, "m")
@@ -78,10 +74,9 @@ fn format_6_stays_until_the_first_token() {
         });
         // Tokens store this id, so no later version may derive another.
         assert_eq!(bucket_id(engine).to_string(), "2ef2b4f714cd31b9");
-        engine.backup(None).unwrap().manifest.format
     };
     let engine = open(directory.path());
-    assert_eq!(check(&engine), 3);
+    check(&engine);
     engine.install_schema(&engine.schema_snapshot()).unwrap();
     let missing = SchemaChange::Organization(OrganizationChange::DropToken(ResourceId(1)));
     assert!(matches!(
@@ -89,15 +84,11 @@ fn format_6_stays_until_the_first_token() {
         Err(StorageError::Organization(_))
     ));
     drop(engine);
-    assert_eq!(format(), b"6");
 
     add_token_and_mapping(&open(directory.path()));
-    assert_eq!(format(), b"7");
     let engine = open(directory.path());
-    assert_eq!(
-        (check(&engine), has_token_and_mapping(&engine)),
-        (4, [true; 2])
-    );
+    check(&engine);
+    assert_eq!(has_token_and_mapping(&engine), [true; 2]);
 }
 
 #[test]

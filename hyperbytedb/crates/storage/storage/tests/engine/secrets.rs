@@ -8,13 +8,9 @@ use crate::formats::copy_fixture;
 /// The fixture was left by killing the last build without secrets. It has a token, a task and a remote, and one of its
 /// two points is only in the WAL.
 #[test]
-fn format_8_stays_until_the_first_secret() {
+fn format_8_keeps_its_token_task_and_remote_and_takes_a_secret() {
     let directory = copy_fixture("format-8");
     let open = || Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
-    let format = || {
-        let catalog = rocksdb::DB::open_default(directory.path().join("meta")).unwrap();
-        catalog.get(b"v").unwrap().unwrap()
-    };
     let manifest = || {
         let engine = open();
         assert!(
@@ -33,15 +29,11 @@ fn format_8_stays_until_the_first_secret() {
         );
         manifest
     };
-    assert_eq!(manifest().format, 5);
-    assert_eq!(format(), b"8");
+    assert_eq!(manifest().organization.secrets, None);
 
     let secrets = Secrets::from([("key".to_string(), Secret("value".to_string()))]);
     open()
         .apply_change(&SchemaChange::Secret(SecretChange::Put(secrets.clone())))
         .unwrap();
-    assert_eq!(format(), b"9");
-    let manifest = manifest();
-    assert_eq!(manifest.format, 6);
-    assert_eq!(manifest.organization.secrets, Some(secrets));
+    assert_eq!(manifest().organization.secrets, Some(secrets));
 }

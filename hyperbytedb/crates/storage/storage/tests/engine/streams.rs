@@ -385,15 +385,8 @@ fn version_after_a_restart_with_a_slow_clock_exceeds_the_last_promise_only_if_th
 /// The fixture was left by killing the last build without streams. It has a token and a task, and one of its two points
 /// is only in the WAL.
 #[test]
-fn format_7_stays_until_the_first_remote() {
+fn format_7_keeps_its_token_and_task_and_streams_its_points() {
     let directory = copy_fixture("format-7");
-    let format = || {
-        rocksdb::DB::open_default(directory.path().join("meta"))
-            .unwrap()
-            .get(b"v")
-            .unwrap()
-            .unwrap()
-    };
     let open = |directory: &Path| Engine::open(EngineConfig::in_directory(directory)).unwrap();
     let check = |engine: &Engine| {
         assert!(
@@ -410,16 +403,11 @@ fn format_7_stays_until_the_first_remote() {
                 [1, 1]
             )
         });
-        engine.backup(None).unwrap().manifest.format
     };
-    assert_eq!(check(&open(directory.path())), 4);
-    assert_eq!(format(), b"7");
+    check(&open(directory.path()));
     create_stream(&open(directory.path()), true);
-    assert_eq!(
-        (format(), check(&open(directory.path()))),
-        (b"8".to_vec(), 5)
-    );
     let engine = open(directory.path());
+    check(&engine);
     assert_eq!(
         read_all(
             &engine,

@@ -86,7 +86,7 @@ impl Migration {
         if next == *self {
             return Ok(None);
         }
-        // Earlier builds do not record a user's permissions, and all nodes must arrive at the same revision.
+        // A user's permissions do not count. That cannot change, because a replayed Raft log must give the same revision.
         let is_counted = !matches!(
             change,
             SchemaChange::Organization(OrganizationChange::SetUserPermissions { .. })

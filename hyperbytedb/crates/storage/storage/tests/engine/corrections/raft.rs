@@ -86,30 +86,22 @@ fn snapshot_brings_all_tombstones_of_a_step_although_their_versions_and_times_ar
     apply_next(&engine, proposal(&engine, &values));
 
     let other = open_member(directories[1].path());
-    assert!(!other.uses_corrections());
+    assert!(!other.has_correction_tombstones());
     other.install_schema(&engine.schema_snapshot()).unwrap();
 
     assert_eq!(other.with_schema(|schema| schema.tombstones("db").len()), 3);
-    assert!(other.uses_corrections());
+    assert!(other.has_correction_tombstones());
 }
 
 #[test]
-fn announcement_raises_the_format_of_a_member_and_a_flush_precedes_the_next_change() {
+fn announcement_flushes_nothing_and_a_flush_precedes_the_next_change() {
     let directory = tempfile::tempdir().unwrap();
     let engine = member_with(directory.path(), "m v=1 1");
-    let has_raised_format = || {
-        engine
-            .describe_for_correction("db")
-            .unwrap()
-            .has_raised_format
-    };
-    assert!(!has_raised_format());
 
     apply_next(
         &engine,
         SchemaChange::Correction(CorrectionChange::Announce),
     );
-    assert!(has_raised_format() && engine.uses_corrections());
     assert!(engine.unflushed_bytes() > 0);
 
     apply_next(&engine, SchemaChange::Correction(CorrectionChange::Flush));
