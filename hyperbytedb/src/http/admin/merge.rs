@@ -1,6 +1,7 @@
 //! `POST /api/v1/merge`: stores those values of a batch that the node lacks.
 //!
-//! It is a route of its own, because an older node would ignore a new parameter of `/write`, and overwrite its values.
+//! It is a route of its own, because a server that does not know it would ignore a new parameter of `/write`, and
+//! overwrite its values.
 
 use std::sync::Arc;
 

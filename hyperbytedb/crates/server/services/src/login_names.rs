@@ -1,9 +1,9 @@
 //! Lets a user and a login for 1.x clients share a name.
 //!
 //! A login is stored as a user, under its own name if that is free. When a user of that name is created later, the login
-//! moves to another stored name. No schema change renames a user, and earlier builds would skip a new one, so the move
-//! creates a copy with the same id and then drops the original. The login works throughout. If the move is interrupted,
-//! both remain until it is repeated or the login is changed.
+//! moves to another stored name. No schema change renames a user, so the move creates a copy with the same id and then
+//! drops the original. The login works throughout. If the move is interrupted, both remain until it is repeated or
+//! the login is changed.
 
 use replication::{ReplicationError, SchemaChanger};
 use storage::migration::Ownership;

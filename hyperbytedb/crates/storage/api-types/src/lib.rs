@@ -5,7 +5,8 @@
 //! id, since clients send empty texts for what they leave unset, and the node names the member that is wrong. The node
 //! reads them in any letter case, which rules out `#[serde(flatten)]`.
 //!
-//! The other types are responses. A member that an older node lacks gets its default. Times are in RFC 3339.
+//! The other types are responses. A member that a node of the previous release lacks gets its default. Times
+//! are in RFC 3339.
 
 mod authorizations;
 mod buckets;

@@ -2,7 +2,7 @@
 //!
 //! A *snapshot* has a point `alert` for each series that fires, is undelivered or has just ended. A point `alert_run`
 //! follows them, and commits it. All have the run's `now()` as their time, and the state's number as the field
-//! `sequence`. Earlier releases neither write nor read that field.
+//! `sequence`. Older points lack that field.
 //!
 //! Points can expire, be dropped, or reach a new leader late. The records of runs cannot, and they have the number too.
 //! So a snapshot with a lower number than the recorded one is known to be out of date.
