@@ -166,6 +166,19 @@ mod tests {
     }
 
     #[test]
+    fn shown_configuration_of_an_earlier_release_loads_with_its_obsolete_keys() {
+        let shown = include_str!(
+            "../../hyperbytedb/crates/base/config/tests/fixtures/shown-with-obsolete-keys.toml"
+        );
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("node.toml");
+        let text = shown.replace("[cluster]\nenabled = false", "[cluster]\nenabled = true");
+        std::fs::write(&path, text).unwrap();
+
+        assert!(load(Some(&path)).unwrap().cluster.enabled);
+    }
+
+    #[test]
     fn openraft_logs_only_errors_unless_the_log_filter_mentions_it() {
         let quiet = "info,openraft=error,openraft::replication=off,openraft::core::raft_core=off";
         assert_eq!(log_filter("info"), quiet);

@@ -118,6 +118,23 @@ fn ignored_key_is_accepted_with_warning() {
     );
 }
 
+/// The fixture is the output of `config show` of the last release that printed the obsolete keys.
+#[test]
+fn shown_configuration_of_an_earlier_release_loads_and_is_shown_without_its_obsolete_keys() {
+    let fixture =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/shown-with-obsolete-keys.toml");
+
+    let loaded = load_with_warnings(Some(&fixture)).unwrap();
+
+    let is_obsolete = |warning: &&String| warning.ends_with("has no effect in this version");
+    assert_eq!(loaded.warnings.iter().filter(is_obsolete).count(), 13);
+    let shown: toml::Table = loaded.config.to_toml().unwrap().parse().unwrap();
+    for key in ignored_keys::ignored_keys() {
+        let (section, name) = key.split_once('.').unwrap();
+        assert_eq!(shown[section].get(name), None, "{key}");
+    }
+}
+
 #[test]
 fn repeated_sections_get_their_own_defaults_and_round_trip() {
     let text = "[[udp]]\ndatabase = \"a\"\n[[udp]]\nenabled = true\n[graphite]\nenabled = true\n";

@@ -231,9 +231,9 @@ fn renames_of_format_4_survive_a_password_reset_before_the_upgrade() {
     open(directory.path()).with_schema(|schema| assert_eq!(schema.users[0].hash, "new"));
 }
 
-/// The fixture was left by killing the last build that raised the format only on a feature's first use. Its file has
-/// the values 1 to 4 at those times. Corrections have changed the first to 10, and removed the second. The value 5 is
-/// only in the WAL.
+/// The fixture was left by killing the last build that raised the format only on a feature's first use. It got the
+/// values 1 to 4 at those times. A correction has changed the first to 10, and the tombstone of another hides the second.
+/// The value 5 is only in the WAL.
 #[test]
 fn format_10_keeps_its_corrections() {
     let directory = copy_fixture("format-10");
@@ -294,7 +294,9 @@ fn upgrade_beside_the_wal_of_another_node_leaves_that_wal_as_it_was() {
         ..EngineConfig::in_directory(old.path())
     };
     let wal_records = || {
-        let wal = rocksdb::DB::open_default(other.path().join("wal")).unwrap();
+        let options = rocksdb::Options::default();
+        let wal =
+            rocksdb::DB::open_for_read_only(&options, other.path().join("wal"), false).unwrap();
         let records = wal.iterator(rocksdb::IteratorMode::Start);
         records.collect::<Result<Vec<_>, _>>().unwrap()
     };
