@@ -120,7 +120,8 @@ fn plan_that_was_never_begun_can_be_replaced_wherever_it_ends() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("undo");
     let (mut bytes, plan_end) = write_file(&path);
-    bytes[FIRST_RECORD as usize - 1] = 0;
+    // Until it is sealed, a file has format 1 and no seal.
+    bytes[FIRST_RECORD as usize - 5..FIRST_RECORD as usize].copy_from_slice(&[1, 0, 0, 0, 0]);
 
     for length in 0..=plan_end {
         let journal = open_with(&path, &bytes[..length]).unwrap();
