@@ -126,7 +126,7 @@ fn encode_drop_measurement(database: String, measurement: String) -> Kind {
     })
 }
 
-/// Encodes the changes that only databases read. The kind tells replicators which protocol version a change needs.
+/// Encodes the changes that only databases read. Their kinds cannot change, because Raft logs contain them.
 fn encode_json(change: &SchemaChange) -> Result<Kind, ReplicationError> {
     let kind = match change {
         SchemaChange::Migration(step) if !change.concerns_organization() => {

@@ -51,8 +51,7 @@ fn explain_missing_route(error: ConnectionError) -> ConnectionError {
     match error {
         ConnectionError::Rejected(message) if message.starts_with("404") => {
             ConnectionError::Rejected(format!(
-                "the server has no route {CLIENTS_PATH}: it runs an older release, which keeps no list of clients, or a proxy hides \
-             the route"
+                "the server has no route {CLIENTS_PATH}: it is no HyperbyteDB, or a proxy hides the route"
             ))
         }
         other => other,
