@@ -96,6 +96,7 @@ pub async fn refresh_state(node: &Node) {
             cluster_id: state.cluster_id.clone(),
             db_id: state.db_id,
             protocols: state.protocols().shared_with(PROTOCOL_VERSIONS),
+            is_secured: Some(state.is_secured),
             release: state.release.clone(),
         },
     );

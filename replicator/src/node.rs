@@ -97,6 +97,8 @@ pub struct DataIdentity {
     pub db_id: u64,
     /// The protocol numbers that both programs of this node know; `None` until the database has responded once.
     pub protocols: Option<proto::v1::Protocol>,
+    /// Whether the database has ever required credentials; `None` until it has responded once.
+    pub is_secured: Option<bool>,
     /// The version of the database's program; empty if it is not known.
     pub release: String,
 }

@@ -8,9 +8,9 @@ use std::sync::atomic::Ordering;
 
 use common::{TestCluster, wait_until};
 use proto::ErrorCode;
-use proto::protocol::PROTOCOL_VERSIONS;
+use proto::protocol::{PROTOCOL_VERSIONS, SECURE_PROTOCOL};
 use proto::v1::change::Kind;
-use proto::v1::{Introduction, Protocol};
+use proto::v1::{Introduction, Protocol, Secure};
 use replicator::heartbeat::admission::check_peer;
 use replicator::heartbeat::introduction::local_introduction;
 use replicator::schema::propose::propose_internal;
@@ -78,4 +78,36 @@ async fn database_that_shares_no_protocol_number_gets_no_change_until_it_is_repl
         })
         .await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn member_of_the_previous_protocol_holds_back_the_change_that_it_does_not_know() {
+    let cluster = TestCluster::start(3).await;
+    let leader = cluster.wait_for_leader().await;
+    let proposer = &cluster.nodes[leader].app().node;
+    let old = &cluster.nodes[(leader + 1) % 3];
+    let address = old.app().node.address();
+    let report = async |protocol| {
+        old.model.protocol.store(protocol, Ordering::Relaxed);
+        wait_until("the leader knows all versions", || {
+            let peers = proposer.live_cluster_peers();
+            let has_version = |peer: &Introduction| {
+                let is_old = peer.sender.as_ref().unwrap().cluster_addr == address;
+                peer.log_id != 0 && (!is_old || peer.protocol.unwrap().max == protocol)
+            };
+            peers.len() == 2 && peers.iter().all(has_version)
+        })
+        .await;
+    };
+    let secure = || Kind::Secure(Secure {});
+
+    report(SECURE_PROTOCOL - 1).await;
+    let refusal = propose_internal(proposer, secure()).await.unwrap_err();
+    assert_eq!(refusal.code, ErrorCode::Protocol);
+    assert!(refusal.message.contains(address), "{refusal}");
+    let known = Kind::Organization("{}".into());
+    propose_internal(proposer, known).await.unwrap();
+
+    report(SECURE_PROTOCOL).await;
+    propose_internal(proposer, secure()).await.unwrap();
 }

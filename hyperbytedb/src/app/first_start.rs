@@ -45,6 +45,9 @@ pub(super) async fn run(
     let first_admin = config.auth.enabled.then(FirstAdmin::from_environment);
 
     if let Some(cluster) = services.components.cluster.clone() {
+        if config.auth.enabled {
+            tokio::spawn(bootstrap::secure_cluster(cluster.clone()));
+        }
         let service = services.query.clone();
         let authenticator = services.authenticator.clone();
         bootstrap::spawn_in_cluster(first_start, first_admin, service, authenticator, cluster)?;

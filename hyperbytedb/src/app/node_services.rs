@@ -17,6 +17,7 @@ use replication::{Cluster, SchemaChanger};
 use scheduler::{ContinuousQueryList, TaskService};
 use services::monitor::metrics::{self, MetricSources, MetricsUpkeep, ScrapeHandler};
 use services::monitor::{Diagnostics, Statistics};
+use services::securing::Securing;
 use services::statement_summary::StatementRecorder;
 use services::statements::{QueryLimits, QueryService, QueryServiceParts, ReadService};
 use services::write::WriteService;
@@ -90,6 +91,12 @@ impl NodeServices {
     pub fn open(config: &Config, environment: Environment) -> Result<Self, AppError> {
         warn_if_case_is_ignored(Path::new(&config.storage.data_dir));
         let engine = Arc::new(Engine::open_with(engine_config(config), environment)?);
+        // A full disk must not prevent the start, because dropping data is the remedy.
+        if config.auth.enabled
+            && let Err(error) = engine.mark_secured()
+        {
+            tracing::warn!(%error, "cannot record that this node requires credentials; keep auth.enabled = true");
+        }
 
         let cluster = &config.cluster;
         let cluster = cluster
@@ -148,6 +155,15 @@ impl NodeServices {
         }
     }
 
+    fn securing(&self, config: &Config) -> Securing {
+        Securing {
+            engine: self.components.engine.clone(),
+            changes: self.components.schema_changer(),
+            is_configured: settings::fixed_auth(config).is_some(),
+            has_peer_proof: config.has_peer_proof(),
+        }
+    }
+
     pub fn gate(&self, config: &Config) -> HttpGate {
         HttpGate {
             authenticator: self.authenticator.clone(),
@@ -155,6 +171,9 @@ impl NodeServices {
             cluster: self.components.cluster.clone(),
             peer_auth: settings::peer_auth(config),
             public_routes: settings::public_routes(config),
+            may_be_secured_by_peers: settings::fixed_auth(config).is_none()
+                && config.has_peer_proof(),
+            own_address: config.server.bind_address.parse().ok(),
             statistics: self.components.statistics.clone(),
         }
     }
@@ -209,6 +228,7 @@ impl NodeServices {
             management: api_v2::Management {
                 engine: components.engine.clone(),
                 changes: components.schema_changer(),
+                securing: self.securing(config),
                 tasks: self.tasks(config),
                 streams: self.streams.clone(),
                 dashboards: api_v2::DashboardStore::new(
@@ -234,6 +254,7 @@ impl NodeServices {
                 components.engine.clone(),
                 components.cluster.clone(),
                 components.schema_changer(),
+                self.securing(config),
             ),
             panicked_workers: workers.panicked(),
             mirror,

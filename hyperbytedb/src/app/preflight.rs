@@ -1,5 +1,5 @@
-//! The part of `hyperbytedb config check` that concerns listeners and the Iceberg location. It binds nothing,
-//! since the node may be running.
+//! The part of `hyperbytedb config check` that concerns access, listeners and the Iceberg location. It binds
+//! nothing, since the node may be running.
 
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use super::{AppError, ingest};
 /// One message for each problem that would prevent the start.
 #[must_use]
 pub fn find_problems(config: &Config) -> Vec<String> {
-    let mut problems = Vec::new();
+    let mut problems = Vec::from_iter(config.open_node_refusal());
     for (keys, section) in config.listeners() {
         let names = ingest::check_names(&keys);
         let errors = [names.err(), ingest::parser(config, &keys, section).err()];

@@ -5,7 +5,7 @@ use std::time::Duration;
 use streams::StreamSettings;
 
 use auth::{AuthSettings, PublicRoutes};
-use config::{Config, Server};
+use config::{AuthBasis, Config, Server};
 use http_common::origins::AllowedOrigins;
 use http_server::layers::{OriginPolicy, ReceiveLimits, ShedLimits};
 use http_server::server::{ConnectionTimeouts, ServerSettings};
@@ -24,11 +24,18 @@ const QUEUED_PER_RUNNING: usize = 8;
 /// A quarter of the open-file limit is reserved for the storage engine.
 const RESERVED_FILES_DIVISOR: usize = 4;
 
+/// Whether authentication is on for as long as the node runs; `None` if it turns on once the node is secured.
+#[must_use]
+pub fn fixed_auth(config: &Config) -> Option<bool> {
+    let enabled = config.auth.enabled;
+    (enabled || config.auth_basis == AuthBasis::Setting).then_some(enabled)
+}
+
 /// The authentication settings.
 #[must_use]
 pub fn auth(config: &Config) -> AuthSettings {
     AuthSettings {
-        enabled: config.auth.enabled,
+        enabled: fixed_auth(config),
         jwt_secret: config.auth.jwt_secret.clone(),
         password_checks_max: config.memory().password_checks_max(),
     }

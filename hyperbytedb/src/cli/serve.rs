@@ -7,7 +7,7 @@ use std::time::Duration;
 use client::output::{fail, report_outcome};
 use commands::check;
 use commands::influxd::RunMode;
-use config::LoadedConfig;
+use config::{ConfigError, LoadedConfig};
 use daemon::private_files::make_private;
 
 use crate::app::{self, Recovery, influxdb_volume};
@@ -52,6 +52,11 @@ pub(super) fn serve(loaded: LoadedConfig, config_file: Option<&Path>, mode: RunM
         Ok(takeover) => takeover,
         Err(error) => return fail(&error),
     };
+    if let Some(refusal) = config.open_node_refusal()
+        && matches!(mode, RunMode::Serve)
+    {
+        return report_outcome(Err::<(), _>(ConfigError(vec![refusal])));
+    }
     // A takeover has its own advice on a volume to which it cannot write.
     if takeover.is_none()
         && let Err(reason) = check::check_write_access(&config)

@@ -3,6 +3,7 @@
 pub mod access;
 pub mod access_log;
 pub mod error_response;
+mod first_admin;
 mod flight;
 pub mod origin;
 pub mod peer_filter;

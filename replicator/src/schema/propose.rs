@@ -25,6 +25,7 @@ use tokio::sync::RwLockReadGuard;
 use tokio::time::Instant;
 
 use super::no_leader::no_leader_error;
+use super::protocol_gate::check_members_know;
 use super::read_index::{local_read_index, peer_read_index};
 use super::wait_for_peers::wait_applied_on_peers;
 use crate::boxed::BoxFuture;
@@ -340,6 +341,8 @@ pub async fn commit_as_leader(
         let message = "the cluster is still being formed";
         return Err(ClusterError::new(ErrorCode::NoLeader, message));
     }
+
+    check_members_know(node, kind)?;
 
     let change = request.change.as_ref().map(Message::encode_to_vec);
     let proposal = Proposal {

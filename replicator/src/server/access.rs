@@ -15,7 +15,7 @@ pub struct MetricsAccess(Mutex<Option<HeaderValue>>);
 impl MetricsAccess {
     /// Whether the sender of these headers may read the metrics.
     pub async fn allows(&self, node: &Node, headers: &HeaderMap) -> bool {
-        if !(node.config.auth.enabled && node.config.metrics.require_auth) {
+        if !(node.config.metrics.require_auth && may_require_credentials(node)) {
             return true;
         }
         let Some(credentials) = headers.get(AUTHORIZATION) else {
@@ -43,4 +43,10 @@ impl MetricsAccess {
             }
         }
     }
+}
+
+/// Without the key, the database decides. Until it has responded, it may be a secured one.
+fn may_require_credentials(node: &Node) -> bool {
+    let is_secured = node.database_status.identity.read().is_secured;
+    node.config.auth.enabled || is_secured.unwrap_or(true)
 }

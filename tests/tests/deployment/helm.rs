@@ -36,7 +36,10 @@ fn names_after<'a>(text: &'a str, prefix: &str) -> BTreeSet<&'a str> {
 
 /// The configuration keys and their sections, as the program prints them.
 fn config_keys() -> BTreeSet<String> {
-    let settings = tools::run(&mut Sandbox::new().command(&["config", "show"]));
+    let sandbox = Sandbox::new();
+    let mut show = sandbox.command(&["config", "show"]);
+    // Unless it is set, this key is left out.
+    let settings = tools::run(show.env("HYPERBYTEDB__AUTH__ENABLED", "false"));
     let (mut section, mut keys) = ("", BTreeSet::new());
     for line in settings.lines() {
         if line.starts_with('[') {

@@ -12,6 +12,8 @@ use process_tests::{Sandbox, tools};
 fn config_keys() -> Vec<String> {
     let output = Sandbox::new()
         .command(&["config", "show"])
+        // Unless it is set, this key is left out.
+        .env("HYPERBYTEDB__AUTH__ENABLED", "false")
         .output()
         .expect("config show");
     assert!(output.status.success());

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use bootstrap::SCRIPTS_VARIABLE;
 use client::connection::{Connection, ConnectionError};
-use config::Config;
+use config::{AuthBasis, Config};
 use rustix::process::{Pid, Signal, getppid, kill_process, set_parent_process_death_signal};
 use tempfile::TempDir;
 
@@ -138,6 +138,8 @@ impl TemporaryNode {
 
         let mut settings = limits(config);
         settings.storage.set_common_root(root);
+        // Only its Unix socket is open. The end of a migration from 2.x must not lock the steps after it out.
+        settings.auth_basis = AuthBasis::Setting;
         settings.server.unix_socket_enabled = true;
         settings.server.unix_socket_path = socket.to_string_lossy().into_owned();
         // Without authentication, the tasks of InfluxDB 2.x would run with all rights. It has no continuous queries.

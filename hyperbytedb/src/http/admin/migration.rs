@@ -145,7 +145,7 @@ fn run_cluster_operation(
             let CompleteRequest { run, databases } = parse_json(body)?;
             service.apply_step(MigrationStep::Verified { run, databases })?;
         }
-        "close" => service.close(parse_json::<CloseRequest>(body)?.is_finished)?,
+        "close" => service.close(&parse_json::<CloseRequest>(body)?)?,
         _ => return Err(HttpError::NotFound),
     }
     Ok(Value::Null)

@@ -199,7 +199,7 @@ impl HttpError {
             | HttpError::Parameter(_)
             | HttpError::Delete(_) => StatusCode::BAD_REQUEST,
             HttpError::Bucket(_) | HttpError::DeleteTarget(_) => StatusCode::NOT_FOUND,
-            HttpError::Auth(AuthError::AdminRequired { .. })
+            HttpError::Auth(AuthError::AdminRequired { .. } | AuthError::FirstAdminMustBeLocal)
             | HttpError::Origin(_)
             | HttpError::ReadOnly { .. }
             | HttpError::ReadOnlyScript

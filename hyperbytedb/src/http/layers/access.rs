@@ -1,5 +1,6 @@
 //! Controls access to routes.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use api_v2::{ApiError, ErrorCode};
@@ -20,6 +21,7 @@ use services::clients::Receipt;
 use services::monitor::Statistics;
 use storage::{Engine, Schema};
 
+use super::first_admin::check_first_admin;
 use super::flight;
 use crate::http::client_writes::Refused;
 use crate::http::common::client::ClientKind;
@@ -45,6 +47,10 @@ pub struct HttpGate {
     /// The criteria by which peers are authenticated.
     pub peer_auth: PeerAuth,
     pub public_routes: PublicRoutes,
+    /// Whether another member can turn this node's authentication on.
+    pub may_be_secured_by_peers: bool,
+    /// The address of the main port.
+    pub own_address: Option<IpAddr>,
     pub statistics: Arc<Statistics>,
 }
 
@@ -119,9 +125,14 @@ impl HttpGate {
         let action = || route_table::find(path).map(|route| route.action);
         if access == RouteAccess::Public {
             if action() == Some(RouteAction::Setup) && !self.engine.with_schema(Schema::has_admin) {
-                // The set-up creates the first admin, so it must wait just as long as `CREATE USER`.
+                // The set-up creates the first admin, so it is held to the same rules as `CREATE USER`.
                 let identity = self.identify_user(request).await;
-                if let Err(error @ HttpError::Auth(AuthError::NoAdminYet(_))) = identity {
+                if let Err(
+                    error @ HttpError::Auth(
+                        AuthError::NoAdminYet(_) | AuthError::FirstAdminMustBeLocal,
+                    ),
+                ) = identity
+                {
                     return Err(error);
                 }
             }
@@ -180,13 +191,28 @@ impl HttpGate {
         }
     }
 
+    /// Identifies the user of a request. An anonymous one passes only if it may become the first admin.
+    async fn identify_user(&self, request: &Parts) -> Result<Identity, HttpError> {
+        let identity = self.identify_with_cluster(request).await?;
+
+        // The console asks for the session before it offers to create the first admin, and then shows the refusal.
+        let is_session = || {
+            route_table::find(request.uri.path())
+                .is_some_and(|route| route.action == RouteAction::Session)
+        };
+        if identity == Identity::Anonymous && !is_session() {
+            check_first_admin(request, self.own_address, &self.engine)?;
+        }
+        Ok(identity)
+    }
+
     /// Identifies the user of a request. If this node has no admin, it first catches up with the cluster: the node may
     /// merely have been wiped, restored or just started, and a stranger could otherwise create an admin for all nodes.
-    async fn identify_user(&self, request: &Parts) -> Result<Identity, HttpError> {
+    async fn identify_with_cluster(&self, request: &Parts) -> Result<Identity, HttpError> {
         if let Some(cluster) = &self.cluster
-            && self.authenticator.is_enabled()
+            && (self.authenticator.is_enabled() || self.may_be_secured_by_peers)
         {
-            // The user may have been dropped while this node was down.
+            // The user may have been dropped, or the cluster secured, while this node was down.
             Box::pin(cluster.wait_for_first_catch_up()).await;
         }
         let query = query_string(&request.uri, &request.extensions);

@@ -168,7 +168,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         access: RouteAccess::Public,
         description: "`GET` says whether the set-up is `allowed`, which it is while there is no admin. `POST` creates \
         the admin `username` with `password`, an operator `token` (generated unless given) and the first `bucket` with \
-        `retentionPeriodSeconds`, and names the organization `org`. It does not turn authentication on.",
+        `retentionPeriodSeconds`, and names the organization `org`. It [turns authentication on](security.md#what-a-node-remembers).",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/setup""#,
         ..Route::new("/api/v2/setup", "GET, POST, OPTIONS", RouteAction::Setup)
     },
@@ -411,7 +411,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         description: "Describes the caller and what the caller may do.\n\n\
         | Member | Meaning |\n\
         |---|---|\n\
-        | `authentication` | Whether `auth.enabled` is on. |\n\
+        | `authentication` | Whether the node requires credentials. |\n\
         | `user` | The user's name; `null` if authentication is off or no admin exists yet. |\n\
         | `admin` | Whether the caller has admin privileges. Everybody has them if authentication is off. |\n\
         | `databases` | The databases that the caller may read or write, each with `name`, `read` and `write`. |\n\

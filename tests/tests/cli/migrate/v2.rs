@@ -632,7 +632,7 @@ fn task_that_was_switched_off_gets_no_advice_to_activate_it() {
 }
 
 #[test]
-fn finish_notices_the_lock_of_a_running_server_and_an_open_node() {
+fn finish_notices_the_lock_of_a_running_server_and_then_requires_credentials() {
     let (files, target) = (V2Files::new(), TargetNode::start_in(Sandbox::new()));
     // The layout of InfluxDB's Helm chart.
     files.move_engine("");
@@ -643,7 +643,33 @@ fn finish_notices_the_lock_of_a_running_server_and_an_open_node() {
     bolt.lock().unwrap();
     step("plan", &[]).assert(0, "locked by a running InfluxDB");
     step("finish", &[]).assert(1, "belongs to a running server");
-    step("finish", &["--force"]).assert(0, "set auth.enabled = true");
+    step("finish", &["--force"]).assert(0, "now requires credentials");
+
+    let reply = target.node.client().try_query("", "SHOW DATABASES");
+    assert_eq!(reply.unwrap().status, 401);
+}
+
+#[test]
+fn finish_is_refused_by_an_open_node_with_clients_until_its_owner_sets_the_key() {
+    let files = V2Files::new();
+    let finish = |target: &TargetNode| {
+        target.migrate_with("finish", path_str(files.path()), &[RENAME, "--force"])
+    };
+    let target = TargetNode::start_in(Sandbox::new());
+    target.node.client().run("CREATE DATABASE own");
+    target.node.client().write("own", "m v=1 1");
+
+    finish(&target).assert(1, "auth.enabled = false");
+    assert_eq!(target.node.client().rows("", "SHOW DATABASES"), [["own"]]);
+
+    let TargetNode { node, sandbox, .. } = target;
+    node.stop();
+    let target = TargetNode::start_in(sandbox.with("auth", "enabled", "false"));
+    finish(&target).assert(0, "the tokens protect nothing");
+    assert_eq!(
+        target.node.client().rows("own", "SELECT v FROM m"),
+        [[1, 1]]
+    );
 }
 
 #[test]

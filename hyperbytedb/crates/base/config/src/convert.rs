@@ -78,7 +78,22 @@ pub fn convert(text: &str) -> Result<ConvertedConfig, String> {
         .map_err(|error| describe_toml_error(text, &error))?;
     let mut converted = convert_keys(&flatten(&table));
     add_default_bind_addresses(&mut converted);
+    add_default_authentication(&mut converted);
     Ok(converted)
+}
+
+/// Serves everybody if the file says nothing about authentication, because that is InfluxDB's default.
+fn add_default_authentication(converted: &mut ConvertedConfig) {
+    let auth = converted.settings.get("auth");
+    if auth.and_then(|keys| keys.get("enabled")).is_some() {
+        return;
+    }
+
+    converted.added.push(
+        "auth-enabled of [http] is not set, so InfluxDB asks for no credentials; auth.enabled = false does the same"
+            .to_string(),
+    );
+    set_key(&mut converted.settings, "auth.enabled", false);
 }
 
 /// Binds to all addresses if the file sets no bind address, because that is InfluxDB's default.

@@ -3,6 +3,7 @@
 
 use serde_json::{Value, json};
 
+use super::access::AuthBasis;
 use super::keys::Config;
 use super::repeated::{REPEATED_SECTIONS, split_instances};
 use super::sources::{for_each_key, merge};
@@ -44,5 +45,10 @@ fn deserialize(defaults: &Value, settings: &Value) -> serde_json::Result<Config>
             .map(|instance| with_defaults(&defaults[name], instance))
             .collect();
     }
-    serde_json::from_value(merged)
+
+    let mut config: Config = serde_json::from_value(merged)?;
+    if settings["auth"]["enabled"].is_boolean() {
+        config.auth_basis = AuthBasis::Setting;
+    }
+    Ok(config)
 }

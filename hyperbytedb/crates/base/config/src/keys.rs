@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use proto::config::{Cluster, HintedHandoff};
 
+use super::access::AuthBasis;
 use super::duration::DurationSetting;
 use super::iceberg::Iceberg;
 use super::influxdb2::V2Server;
@@ -53,6 +54,9 @@ pub struct Config {
     /// Whether the node also listens at `cluster.cluster_addr`, for its peers. Follows from the keys that are set.
     #[serde(skip)]
     pub has_peer_port: bool,
+    /// Why `auth.enabled` has its value. Unless a source has set the key, it is left out when the configuration is written.
+    #[serde(skip)]
+    pub auth_basis: AuthBasis,
 }
 
 impl Default for Config {
@@ -86,6 +90,7 @@ impl Default for Config {
             logging: Logging::default(),
             influxdb2: V2Server::default(),
             has_peer_port: false,
+            auth_basis: AuthBasis::default(),
         }
     }
 }
@@ -480,7 +485,9 @@ section! {
     /// Authentication and authorization.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Auth {
-        /// Require credentials. Until an admin user exists, a request without credentials may create one.
+        /// `true` = require credentials; `false` = serve everybody without them. If it is
+        /// [not set](security.md#if-authenabled-is-not-set), a node that has once required credentials still does, and any
+        /// other node serves only its own machine.
         pub enabled: bool = false,
         /// Shared secret for JSON web tokens (HS256, HS384 or HS512). Empty = JSON web tokens are rejected.
         pub jwt_secret: String = String::new(),

@@ -1,6 +1,7 @@
 //! The configuration. Later sources override earlier ones: built-in defaults, InfluxDB's file and variables, the
 //! settings of a takeover, a TOML file, the environment (`HYPERBYTEDB__SECTION__KEY`). All errors are reported at once.
 
+mod access;
 pub mod bootstrap;
 pub mod client_configs;
 pub mod convert;
@@ -39,6 +40,7 @@ use self::influxdb::InfluxDbSettings;
 use self::sources::Settings;
 use self::takeover_file::TakeoverFile;
 
+pub use access::{AuthBasis, REPLACES_VARIABLE};
 pub use duration::DurationSetting;
 pub use iceberg::Iceberg;
 pub use influxdb::find_usual_influxdb_file;
@@ -91,7 +93,13 @@ impl LoadedConfig {
         let config = &self.config;
         let [auth, tls] = [config.auth.enabled, config.server.tls_enabled]
             .map(|is_on| if is_on { "on" } else { "off" });
-        format!("configuration: {files}; {directories}; authentication {auth}, TLS {tls}")
+        let reason = match config.auth_basis {
+            AuthBasis::Memory => {
+                "; auth.enabled is not set, but this node has required credentials before"
+            }
+            _ => "",
+        };
+        format!("configuration: {files}; {directories}; authentication {auth}, TLS {tls}{reason}")
     }
 }
 
@@ -127,6 +135,7 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
     if let Some(takeover) = &takeover {
         takeover.add_receivers(&mut config);
     }
+    access::decide(&mut config, takeover.is_some());
 
     let mut warnings = settings.ignored_key_warnings();
     if config.influxdb2.is_replaced
@@ -244,6 +253,8 @@ impl Config {
         let mut defaults = Self::default();
         let has_interval = self.flush.interval_secs != defaults.flush.interval_secs;
         defaults.flush.max_interval_secs = self.default_max_interval_secs(has_interval);
+        // A key that is set differs from one that is not, whatever its value.
+        defaults.auth.enabled = self.auth.enabled != (self.auth_basis == AuthBasis::Setting);
 
         let mut changed = toml::Table::try_from(self)?;
         retain_changed(&mut changed, &toml::Table::try_from(defaults)?);
@@ -255,7 +266,14 @@ impl Config {
     /// # Errors
     /// When TOML cannot express a value.
     pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
-        toml::to_string_pretty(self)
+        let text = toml::to_string_pretty(self)?;
+        if self.auth_basis == AuthBasis::Setting {
+            return Ok(text);
+        }
+
+        // Owners use this text as their file, in which `false` would open the node.
+        let key = format!("\n[auth]\nenabled = {}\n", self.auth.enabled);
+        Ok(text.replacen(&key, "\n[auth]\n# enabled is not set\n", 1))
     }
 }
 

@@ -104,8 +104,10 @@ pub fn document() -> String {
         );
         for key in section.keys {
             let path = format!("{name}.{}", key.name);
-            let Some(default) = format_default(&defaults, &path) else {
-                continue;
+            let default = match format_default(&defaults, &path) {
+                Some(_) if path == "auth.enabled" => "not set".to_string(),
+                Some(default) => default,
+                None => continue,
             };
             let lines: Vec<&str> = key.lines.iter().map(|line| line.trim()).collect();
             let description = lines.join(" ");

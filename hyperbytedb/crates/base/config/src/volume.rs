@@ -471,6 +471,6 @@ fn is_forbidden(path: &Path) -> bool {
     fs::metadata(path).is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
 }
 
-fn is_on(variable: &str) -> bool {
+pub(crate) fn is_on(variable: &str) -> bool {
     std::env::var(variable).is_ok_and(|value| value == "true")
 }

@@ -34,6 +34,7 @@ use auth::Identity;
 use hyper::Method;
 use replication::SchemaChanger;
 use scheduler::TaskService;
+use services::securing::Securing;
 use storage::{Engine, OrganizationChange, Schema, SchemaChange, StreamChange};
 use streams::StreamService;
 
@@ -50,6 +51,7 @@ pub use request::{ApiRequest, ApiResponse, format_body, format_time, max_body_by
 pub struct Management {
     pub engine: Arc<Engine>,
     pub changes: SchemaChanger,
+    pub securing: Securing,
     pub tasks: TaskService,
     pub streams: StreamService,
     pub dashboards: DashboardStore,

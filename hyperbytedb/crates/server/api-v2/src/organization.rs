@@ -8,6 +8,7 @@ use api_types::{
 };
 use auth::Identity;
 use services::organization::{self, Setup, new_bucket};
+use services::securing::OwnPoints;
 use storage::{
     Action, Organization, OrganizationError, ResourceId, ResourceType, Schema, StorageError, User,
     Version,
@@ -25,7 +26,7 @@ pub(crate) fn setup_status(node: &Management) -> ApiResponse {
     })
 }
 
-/// Creates the first admin with a bucket and a token, and names the organization.
+/// Turns authentication on, creates the first admin with a bucket and a token, and names the organization.
 pub(crate) fn set_up(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
     // Checked first, so that strangers cannot make the node hash passwords.
     if node.engine.with_schema(Schema::has_admin) {
@@ -33,7 +34,9 @@ pub(crate) fn set_up(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     }
     let setup = parse_setup(&request.json()?)?;
     let name = setup.user.clone();
-    let outcome = organization::set_up(setup, &node.engine, &node.changes)?;
+    let outcome = organization::set_up(setup, &node.engine, &node.changes, || {
+        node.securing.secure(OwnPoints::All)
+    })?;
     node.engine.with_schema(|schema| {
         let bucket = schema.bucket_by_id(outcome.bucket_id);
         let token = schema.organization.token(outcome.token_id);

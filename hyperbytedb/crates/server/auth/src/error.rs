@@ -29,6 +29,13 @@ pub enum AuthError {
     /// Any client may normally create the first admin. This is refused while an admin might already exist elsewhere.
     #[error("cannot determine yet whether an admin user exists: {0}; try again")]
     NoAdminYet(String),
+    /// A stranger who became the first admin would get the node's points.
+    #[error(
+        "this node has points but no admin, so it accepts the first admin only from its own machine, and not through a \
+         proxy: run `hyperbytedb query \"CREATE USER admin WITH PASSWORD '…' WITH ALL PRIVILEGES\"` there, or in its \
+         container"
+    )]
+    FirstAdminMustBeLocal,
     /// The token is unknown to a node that cannot ask its cluster for new ones.
     #[error("this node does not know the token and is cut off from its cluster; try another node")]
     UnconfirmedToken,

@@ -19,8 +19,9 @@ use super::token_uses::TokenUses;
 use super::{AuthError, AuthenticatedUser, Credentials, Identity, Login, PasswordChecker, jwt};
 
 /// What the log and a standalone node's `/health` say while authentication is on and no admin exists.
-pub const NO_ADMIN_WARNING: &str = "no admin exists, so anybody can become one: create the first with \
-    CREATE USER … WITH ALL PRIVILEGES, or restart with INFLUXDB_ADMIN_USER and INFLUXDB_ADMIN_PASSWORD";
+pub const NO_ADMIN_WARNING: &str = "no admin exists, so anybody can become one, or only a user of this machine if the \
+    node has points: create the first with CREATE USER … WITH ALL PRIVILEGES, or restart with INFLUXDB_ADMIN_USER and \
+    INFLUXDB_ADMIN_PASSWORD";
 
 /// What a password check needs of a login that has the name of a user.
 struct NamesakeLogin {
@@ -33,7 +34,8 @@ struct NamesakeLogin {
 /// The settings of the `[auth]` section.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AuthSettings {
-    pub enabled: bool,
+    /// `None` for a node that is open only until it is [secured](Engine::is_secured).
+    pub enabled: Option<bool>,
     /// If empty, JSON Web Tokens are refused.
     pub jwt_secret: String,
     /// The number of passwords that may be checked concurrently.
@@ -87,10 +89,12 @@ impl Authenticator {
         }
     }
 
-    /// Returns true if authentication is on.
+    /// Returns true if authentication is on. It may turn on while the node runs, but never off.
     #[must_use]
     pub fn is_enabled(&self) -> bool {
-        self.settings.enabled
+        self.settings
+            .enabled
+            .unwrap_or_else(|| self.engine.is_secured())
     }
 
     /// Sets whether the server is about to create the first admin. While it is, clients may not create one.
@@ -105,7 +109,7 @@ impl Authenticator {
     /// # Errors
     /// When the credentials are missing or wrong.
     pub async fn identify(&self, request: &Parts, query: &str) -> Result<Identity, AuthError> {
-        if !self.settings.enabled {
+        if !self.is_enabled() {
             return Ok(Identity::Server);
         }
         let has_admin = self.engine.with_schema(|schema| schema.has_admin());
@@ -202,7 +206,7 @@ impl Authenticator {
     /// When the user does not exist ([`AuthError::UserNotFound`]).
     pub fn identity_by_name(&self, name: Option<&str>) -> Result<Identity, AuthError> {
         match name {
-            Some(name) if self.settings.enabled => {
+            Some(name) if self.is_enabled() => {
                 let authenticated = self.find_user(name).ok_or(AuthError::UserNotFound)?.1;
                 Ok(Identity::User(Arc::new(authenticated)))
             }
@@ -216,12 +220,12 @@ impl Authenticator {
     /// When its user has been dropped, or its token has been deleted or is inactive.
     pub fn task_owner_identity(&self, owner: &TaskOwner) -> Result<Identity, AuthError> {
         let user = match owner {
-            TaskOwner::User { name, created } if self.settings.enabled => {
+            TaskOwner::User { name, created } if self.is_enabled() => {
                 let user = self.find_user(name).map(|(_, user)| user);
                 let user = user.filter(|user| user.created == *created);
                 user.ok_or(AuthError::UserNotFound)
             }
-            TaskOwner::Token(id) if self.settings.enabled => self.engine.with_schema(|schema| {
+            TaskOwner::Token(id) if self.is_enabled() => self.engine.with_schema(|schema| {
                 let token = schema
                     .organization
                     .token(ResourceId(*id))

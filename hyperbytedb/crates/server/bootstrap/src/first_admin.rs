@@ -1,4 +1,4 @@
-//! Gives a node that requires credentials its first admin, at any start. Until it has one, anybody can create one.
+//! Gives a node that requires credentials its first admin, at any start. Until it has one, clients can create one.
 //!
 //! This is no part of the first start, and must never repeat it: an interrupted first start drops all databases and
 //! users. The step creates one user, changes none, and only warns if it fails.

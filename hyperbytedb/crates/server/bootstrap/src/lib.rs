@@ -11,7 +11,7 @@
 //! The nodes of a cluster must serve each other before they can change the schema, and none of them knows whether it is
 //! the first. Each therefore runs the statements in the background, and scripts that need a process are refused.
 //!
-//! Later starts only create a missing admin (`first_admin`).
+//! Later starts only create a missing admin (`first_admin`), and tell the other members that credentials are required.
 
 mod first_admin;
 mod processes;
@@ -33,7 +33,7 @@ use observability::secrets::redact_urls_in;
 use query::error::QueryError;
 use query::kind::{StatementExecutor, statement_kind};
 use replication::{Cluster, ReplicationError, SchemaChanger};
-use storage::{Engine, StorageError};
+use storage::{Engine, SchemaChange, StorageError};
 
 pub use first_admin::FirstAdmin;
 use processes::{ScriptMode, ScriptRunner};
@@ -362,6 +362,19 @@ pub fn spawn_in_cluster(
         authenticator.expect_admin(false);
     });
     Ok(())
+}
+
+/// Tells the other members that this one requires credentials, so that none of them stays open for lack of the setting.
+/// The cluster refuses that until all members are upgraded, so this may take long.
+pub async fn secure_cluster(cluster: Arc<Cluster>) {
+    wait_until_current(&cluster).await;
+
+    while !cluster.engine.last_applied().is_secured {
+        if let Err(error) = cluster.propose(&SchemaChange::Secure, &[]).await {
+            tracing::debug!(%error, "cannot tell the other members yet that this node requires credentials");
+            tokio::time::sleep(RETRY_DELAY).await;
+        }
+    }
 }
 
 /// Waits until this node has all schema changes of its cluster.

@@ -108,7 +108,9 @@ impl V2Setup {
 
         let owned_engine = engine.clone();
         let changes = changes.clone();
-        let task = tokio::task::spawn_blocking(move || set_up(setup, &owned_engine, &changes));
+        // These variables have turned authentication on already.
+        let task =
+            tokio::task::spawn_blocking(move || set_up(setup, &owned_engine, &changes, || Ok(())));
         let outcome = task.await;
         let outcome = outcome.map_err(|error| ReplicationError::Rejected(error.to_string()))??;
         tracing::info!("first start: created the admin, the operator token and the bucket");

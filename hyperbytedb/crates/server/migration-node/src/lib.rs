@@ -15,10 +15,11 @@ mod users;
 use std::sync::Arc;
 
 use migration_protocol::{
-    COPY_USER, MigrationStatus, Removal, SourceDatabase, SourceTask, StatusRequest, SyncRequest,
-    SyncResponse, is_older,
+    COPY_USER, CloseRequest, MigrationStatus, Removal, SourceDatabase, SourceTask, StatusRequest,
+    SyncRequest, SyncResponse, is_older,
 };
 use replication::{Cluster, ReplicationError, SchemaChanger};
+use services::securing::{OwnPoints, Securing};
 use storage::migration::{MigrationStep, RunRecord, SourceLink};
 use storage::{
     Engine, MigrationError, Schema, SchemaChange, SecretChange, Secrets, StorageError, Version,
@@ -48,6 +49,7 @@ pub struct MigrationService {
     engine: Arc<Engine>,
     cluster: Option<Arc<Cluster>>,
     schema_changer: SchemaChanger,
+    securing: Securing,
 }
 
 impl MigrationService {
@@ -56,11 +58,13 @@ impl MigrationService {
         engine: Arc<Engine>,
         cluster: Option<Arc<Cluster>>,
         schema_changer: SchemaChanger,
+        securing: Securing,
     ) -> Self {
         Self {
             engine,
             cluster,
             schema_changer,
+            securing,
         }
     }
 
@@ -78,6 +82,8 @@ impl MigrationService {
         let mut status = self
             .engine
             .with_schema(|schema| status::describe(&self.engine, schema, as_of_ns));
+        let refusal = self.securing.refusal(OwnPoints::NotMigrated);
+        status.securing_refusal = refusal.map(|refusal| refusal.to_string());
         status.delivery_warning = undelivered.flatten().map(|nodes| {
             format!(
                 "points that were written to {nodes} may not have arrived here yet: if the source is refused as \
@@ -312,7 +318,7 @@ impl MigrationService {
     ///
     /// # Errors
     /// When no migration is open, or the cluster cannot agree on a change.
-    pub fn close(&self, is_finished: bool) -> Result<(), ReplicationError> {
+    pub fn close(&self, request: &CloseRequest) -> Result<(), ReplicationError> {
         self.schema_changer.catch_up_for_change()?;
 
         // A run that was interrupted may have left points in them, which nobody has saved.
@@ -341,7 +347,14 @@ impl MigrationService {
                 }));
             Ok(plan)
         })?;
-        self.apply_step(MigrationStep::Close { is_finished })
+
+        // This comes first, so that no failure leaves a finished migration on an open node.
+        if request.is_from_v2 {
+            self.securing.secure(OwnPoints::NotMigrated)?;
+        }
+        self.apply_step(MigrationStep::Close {
+            is_finished: request.is_finished,
+        })
     }
 
     /// Applies a migration step on all nodes.

@@ -13,6 +13,9 @@ pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationSta
     let mut status = MigrationStatus {
         knows_organization: true,
         holds_back_removals: true,
+        has_v2_resources: schema
+            .open_migration()
+            .is_ok_and(|migration| !migration.resources.is_empty()),
         ..MigrationStatus::default()
     };
 

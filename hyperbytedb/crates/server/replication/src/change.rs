@@ -350,6 +350,8 @@ impl Cluster {
             SchemaChange::Organization(_) => true,
             // Any node may become the leader, and must not send a secret that was replaced.
             SchemaChange::Secret(_) => true,
+            // No member may go on serving without credentials.
+            SchemaChange::Secure => true,
             // A write to any node after a stream's creation must get a higher version than its cursor.
             SchemaChange::Stream(change) => {
                 !matches!(change, storage::StreamChange::Progress { .. })

@@ -25,6 +25,7 @@ fn encode_kind(change: &SchemaChange) -> Result<Kind, ReplicationError> {
         | SchemaChange::Stream(_)
         | SchemaChange::Secret(_)
         | SchemaChange::Correction(_) => encode_json(change)?,
+        SchemaChange::Secure => Kind::Secure(v1::Secure {}),
         SchemaChange::CreateDatabase { name, policy } => encode_create_database(name, policy),
         SchemaChange::DropDatabase { name } => Kind::DropDatabase(v1::DropDatabase { name }),
         SchemaChange::CreatePolicy {
@@ -321,6 +322,7 @@ pub(super) fn decode_change(kind: Option<Kind>) -> Result<SchemaChange, ChangeDe
         | Kind::Stream(json)
         | Kind::Secret(json)
         | Kind::Correction(json) => decode_organization(&json)?,
+        Kind::Secure(_) => SchemaChange::Secure,
         Kind::DropDatabase(drop) => SchemaChange::DropDatabase { name: drop.name },
         Kind::CreatePolicy(create) => SchemaChange::CreatePolicy {
             database: create.database,

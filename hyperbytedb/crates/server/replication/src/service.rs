@@ -127,6 +127,7 @@ impl DatabaseService {
             shared_through: Some(self.cluster.shared_through()),
             protocol: PROTOCOL_VERSIONS.max,
             min_protocol: PROTOCOL_VERSIONS.min,
+            is_secured: engine.is_secured(),
             release: env!("CARGO_PKG_VERSION").to_string(),
         })
     }

@@ -10,6 +10,7 @@ pub mod memory;
 pub mod monitor;
 pub mod organization;
 pub mod prometheus;
+pub mod securing;
 pub mod statement_summary;
 pub mod statements;
 pub mod write;

@@ -77,7 +77,7 @@ pub struct SetupOutcome {
 }
 
 /// Creates the first admin, the operator token and a bucket, and names the organization, all in one change. Blocks the
-/// calling thread.
+/// calling thread. `before_change` is called once the change is known to be valid.
 ///
 /// # Errors
 /// When there is an admin, the bucket's options are invalid, or the cluster cannot agree on the change now.
@@ -85,6 +85,7 @@ pub fn set_up(
     setup: Setup,
     engine: &Engine,
     changes: &SchemaChanger,
+    before_change: impl FnOnce() -> Result<(), ReplicationError>,
 ) -> Result<SetupOutcome, ReplicationError> {
     let text = setup.token.unwrap_or_else(generate_token);
     let password = setup.password.unwrap_or_else(generate_token);
@@ -124,6 +125,7 @@ pub fn set_up(
         bucket: existing.is_none().then(|| Box::new(new)),
     };
     engine.check_change(&change)?;
+    before_change()?;
     changes.apply(&SchemaChange::Organization(change))?;
 
     Ok(SetupOutcome {

@@ -214,6 +214,12 @@ pub struct MigrationStatus {
     /// After [`StatusRequest::waits_for_points`]: a warning, if points may still be on their way to this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delivery_warning: Option<String>,
+    /// Whether the open migration has buckets or tokens of an InfluxDB 2.x.
+    #[serde(default)]
+    pub has_v2_resources: bool,
+    /// Why the node would refuse [`CloseRequest::is_from_v2`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub securing_refusal: Option<String>,
     /// All databases on the node, plus migrated databases that clients have dropped.
     pub databases: BTreeMap<String, DatabaseStatus>,
 }
@@ -377,9 +383,12 @@ pub struct CopyUserRequest {
     pub password: String,
 }
 
-#[derive(Debug, Clone, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct CloseRequest {
     pub is_finished: bool,
+    /// The migration has finished, and its source was an InfluxDB 2.x. The node then requires credentials, as that did.
+    #[serde(default)]
+    pub is_from_v2: bool,
 }
 
 mod hexadecimal {

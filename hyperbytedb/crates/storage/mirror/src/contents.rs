@@ -217,6 +217,7 @@ mod tests {
             migration: None,
             organization: storage::Organization::default(),
             is_in_initial_sync: false,
+            is_secured: false,
             tables: vec![ManifestTable {
                 name: TableName {
                     database: "d".into(),

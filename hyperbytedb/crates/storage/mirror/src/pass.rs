@@ -472,6 +472,7 @@ fn hash_manifest(manifest: &Manifest) -> serde_json::Result<u64> {
         &manifest.tombstones,
         &manifest.tables,
         manifest.is_in_initial_sync,
+        manifest.is_secured,
     );
     let mut hasher = DefaultHasher::new();
     hasher.write(&serde_json::to_vec(&hashed_parts)?);

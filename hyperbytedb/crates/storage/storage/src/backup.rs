@@ -72,6 +72,9 @@ pub struct Manifest {
     /// Set if the node was in its initial sync, or had yet to flush the end of it. Any table may then lack points.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_in_initial_sync: bool,
+    /// Set if the node has ever required credentials. A node that is restored from the manifest then remembers that too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_secured: bool,
 }
 
 /// A measurement in a policy.
@@ -272,6 +275,7 @@ impl Engine {
             last_runs: last_runs(&schema, is_selected),
             tables,
             is_in_initial_sync,
+            is_secured: state.secured.is_set(),
         };
 
         Ok(Backup {

@@ -78,6 +78,7 @@ use crate::parquet::access::DataFiles;
 use crate::purge::purge_loop;
 use crate::retention::{RemovalScope, expire, worker::retention_loop};
 use crate::scrub::scrub_loop;
+use crate::secured::Secured;
 use crate::state::{
     CompactionState, DeleteQueue, Directories, EnginePositions, EngineState, ExpiryHolds,
     FileInventory, FlushState, ReplicationState, ReservationState, RetentionState, TypeClaims,
@@ -300,6 +301,31 @@ impl Engine {
         self.state.retention.signal.notify();
     }
 
+    /// Returns true if users have stored points on this node, or in a database that it has yet to fetch from its peers.
+    #[must_use]
+    pub fn may_have_user_points(&self) -> bool {
+        let is_syncing = self.is_syncing();
+        self.with_schema(|schema| {
+            schema.tables_with_points().next().is_some()
+                || (is_syncing && schema.user_databases().next().is_some())
+        })
+    }
+
+    /// Returns true if this node, its cluster or the node of its backup has ever required credentials.
+    #[must_use]
+    pub fn is_secured(&self) -> bool {
+        self.state.secured.is_set()
+    }
+
+    /// Records on this node that it has required credentials. [`SchemaChange::Secure`](crate::SchemaChange::Secure) does
+    /// that on all members.
+    ///
+    /// # Errors
+    /// When a directory cannot be written.
+    pub fn mark_secured(&self) -> Result<()> {
+        self.state.secured.set()
+    }
+
     /// Waits up to `DELETE_CLEANUP_TIMEOUT` until the series index reflects all earlier deletes.
     pub fn await_deletes(&self) {
         self.state.deletes.wait(DELETE_CLEANUP_TIMEOUT);
@@ -431,6 +457,7 @@ fn build_state(
         ),
         directories: Directories::read(&config)?,
         ballast,
+        secured: Secured::load(&config)?,
         monotonic: environment.monotonic,
         series_bounds: SeriesBounds::default(),
         type_claims: TypeClaims::default(),

@@ -134,7 +134,7 @@ fn warn_of_other_files(state: &EngineState, listing: &DirectoryListing) {
         .others()
         .iter()
         .map(|path| config.data_dir.join(path))
-        .filter(|path| !is_in_store(path))
+        .filter(|path| !is_in_store(path) && !path.ends_with(secured_marker::FILE_NAME))
         .min();
 
     if let Some(first) = first {

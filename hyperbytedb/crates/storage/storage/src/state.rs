@@ -62,6 +62,7 @@ use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
 use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
+use crate::secured::Secured;
 use crate::summary::SummaryStore;
 use crate::table::Table;
 use crate::table::schema::SchemaLock;
@@ -155,6 +156,7 @@ pub(crate) struct EngineState {
     pub disks: DiskMonitor,
     pub directories: Directories,
     pub ballast: Ballast,
+    pub secured: Secured,
     pub series_bounds: SeriesBounds,
     pub type_claims: TypeClaims,
     /// Tables with runs to merge.

@@ -272,7 +272,8 @@ fn run_node(flags: &GoFlags, serve: impl FnOnce() -> ExitCode) -> Result<ExitCod
         .filter(|(.., effect)| *effect == Effect::Read);
     let variables = effective
         .filter_map(|(name, ..)| Some((influxdb2::variable_name(name), flags.get(name)?.into())));
-    use_variables(&variables.collect::<Vec<_>>())?;
+    let replaces = (config::REPLACES_VARIABLE.to_string(), "true".into());
+    use_variables(&variables.chain([replaces]).collect::<Vec<_>>())?;
     use_named_or_usual_config(flags.get("config").map(Path::new))?;
 
     // The file is created before the umask changes, because other users must be able to read it.

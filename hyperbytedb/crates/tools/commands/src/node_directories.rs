@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use client::output::{CommandError, warn};
 use config::Config;
 use storage::inspect::inspect_file;
-use storage::{BALLAST_FILE, EngineConfig, LOCK_FILE, is_data_file_name, is_day_name};
+use storage::{EngineConfig, is_data_file_name, is_day_name, is_permanent_file};
 use storage_settings::engine_config;
 
 /// The subdirectory of the data directory that holds the files of a backup until all have arrived.
@@ -278,8 +278,7 @@ fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     for entry in entries {
         let path = entry?.path();
         // A database, a policy or a measurement may have the name of these files. The other names would be encoded.
-        let has_no_content =
-            (path.ends_with(LOCK_FILE) || path.ends_with(BALLAST_FILE)) && !path.is_dir();
+        let has_no_content = is_permanent_file(&path) && !path.is_dir();
         let is_left_over = path.ends_with(STAGING_DIR)
             || path.ends_with("lost+found")
             || file_name(&path).starts_with(REPLACED_DIR);

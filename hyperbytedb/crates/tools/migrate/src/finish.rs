@@ -4,7 +4,7 @@ use clap::Args;
 use client::output::{
     CommandError, PartialFailure, escape_line, format_count, format_time, print, shell_quote, warn,
 };
-use migration_protocol::{MigrationStatus, SyncResponse};
+use migration_protocol::{CloseRequest, MigrationStatus, SyncResponse};
 use storage::migration::ValueOutcome;
 
 use super::node_api::NodeApi;
@@ -21,8 +21,10 @@ use super::{
 
 const STILL_RUNNING: &str =
     "InfluxDB must not accept further writes: stop it, and give its data directory with --from";
-const OPEN_NODE_NOTE: &str = "note: InfluxDB 2.x required credentials, but authentication is off on this node, so \
-    anybody has access and the tokens protect nothing; set auth.enabled = true and restart it\n";
+const OPEN_NODE_NOTE: &str = "note: InfluxDB 2.x required credentials, but this node has auth.enabled = false, so \
+    anybody has access and the tokens protect nothing; remove that setting and restart it\n";
+const SECURED_NODE_NOTE: &str = "note: the node now requires credentials, as InfluxDB 2.x did. Its clients keep their \
+    tokens. To use our commands, run `hyperbytedb login` with the name and the password of your user in InfluxDB\n";
 
 #[derive(Debug, Clone, Args)]
 pub struct FinishCommand {
@@ -84,7 +86,7 @@ impl CancelCommand {
         self.target.connection().announce_node();
         let mut api = NodeApi::new(&self.target.connection())?;
         let status = api.status(None)?;
-        api.close(false)?;
+        api.close(&CloseRequest::default())?;
 
         print(
             "migration cancelled; copied data is kept and is now treated as written on this node\n",
@@ -230,6 +232,9 @@ impl FinishCommand {
         }
 
         let mut source = args.source.open()?;
+        if let Some(refusal) = source.v2().and(status.securing_refusal.as_deref()) {
+            return Err(refusal.into());
+        }
         args.check_source_is_not_target(status)?;
         if source.is_in_use() {
             self.refuse_run_unless_forced(
@@ -331,10 +336,6 @@ impl FinishCommand {
         }
         self.close(api, Some(&mut run))?;
         run.state.add(ReportEntry::Finished(now_ns()))?;
-        // `migrate-volume` uses a temporary node, and prints the variable itself.
-        if run.source.v2().is_some() && !self.no_clients && api.is_open_to_anybody() {
-            print(OPEN_NODE_NOTE);
-        }
         print(if outcome.is_ok() {
             "migration finished\n"
         } else {
@@ -345,6 +346,11 @@ impl FinishCommand {
 
     /// Starts the continuous queries or the tasks, and closes the migration.
     fn close(&self, api: &mut NodeApi, mut run: Option<&mut FinalRun>) -> Result<(), CommandError> {
+        let is_from_v2 = match &run {
+            Some(run) => run.source.v2().is_some(),
+            None => api.status(None)?.has_v2_resources,
+        };
+
         let mut failures = Vec::new();
         if let Some(run) = &mut run
             && let Some(v2) = run.source.v2()
@@ -385,7 +391,7 @@ impl FinishCommand {
         }
         failures.iter().for_each(|failure| warn(failure));
         if failures.is_empty() || self.force {
-            api.close(true)?;
+            self.close_finished(api, is_from_v2)?;
         }
         if failures.is_empty() {
             return Ok(());
@@ -397,6 +403,23 @@ impl FinishCommand {
         };
         let steps = format_count(failures.len() as u64, "step");
         Err(PartialFailure(format!("{steps} failed; {advice}")).into())
+    }
+
+    /// Closes the migration, and says who may use the node from now on.
+    fn close_finished(&self, api: &mut NodeApi, is_from_v2: bool) -> Result<(), CommandError> {
+        // `migrate-volume` uses a temporary node, and prints its own advice.
+        let was_open = is_from_v2 && !self.no_clients && api.is_open_to_anybody();
+        api.close(&CloseRequest {
+            is_finished: true,
+            is_from_v2,
+        })?;
+
+        if was_open && api.is_open_to_anybody() {
+            print(OPEN_NODE_NOTE);
+        } else if was_open {
+            print(SECURED_NODE_NOTE);
+        }
+        Ok(())
     }
 
     fn refuse_unless_forced(&self, reason: &str) -> Result<(), CommandError> {

@@ -89,8 +89,8 @@ impl NodeApi {
         session.is_ok_and(|session| session["authentication"] == false)
     }
 
-    pub fn close(&mut self, is_finished: bool) -> Result<(), CommandError> {
-        let body = serde_json::to_vec(&CloseRequest { is_finished })?;
+    pub fn close(&mut self, request: &CloseRequest) -> Result<(), CommandError> {
+        let body = serde_json::to_vec(request)?;
         let response = self.fetch("close", body.into())?;
         let may_be_duplicate = response.may_be_duplicate;
 

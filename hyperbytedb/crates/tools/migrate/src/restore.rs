@@ -6,6 +6,7 @@ use std::process::ExitCode;
 
 use client::connection::Connection;
 use client::output::{CommandError, EXIT_PARTIAL, report_outcome};
+use migration_protocol::CloseRequest;
 
 use super::finish::CancelCommand;
 use super::node_api::NodeApi;
@@ -75,5 +76,8 @@ impl BackupRestore<'_> {
 /// # Errors
 /// When the node does not respond, or no migration is open.
 pub fn close_restore(node: &Connection, is_finished: bool) -> Result<(), CommandError> {
-    NodeApi::new(node)?.close(is_finished)
+    NodeApi::new(node)?.close(&CloseRequest {
+        is_finished,
+        is_from_v2: false,
+    })
 }

@@ -24,7 +24,7 @@ impl HttpError {
     /// Names the limit or check that rejected the request. Used as the `reason` label of the rejection metric.
     pub(super) fn rejection_reason(&self) -> Option<&'static str> {
         Some(match self {
-            HttpError::Auth(AuthError::AdminRequired { .. })
+            HttpError::Auth(AuthError::AdminRequired { .. } | AuthError::FirstAdminMustBeLocal)
             | HttpError::Forbidden(_)
             | HttpError::ForgedReplicationHeader(_)
             | HttpError::Flux(FluxError::Forbidden(_))

@@ -27,9 +27,8 @@ impl HttpError {
                 Problem::WrongPassword
             }
             HttpError::Auth(AuthError::InactiveToken) => Problem::InactiveToken,
-            HttpError::Auth(AuthError::AdminRequired { .. }) | HttpError::Forbidden(_) => {
-                Problem::MissingRight
-            }
+            HttpError::Auth(AuthError::AdminRequired { .. } | AuthError::FirstAdminMustBeLocal)
+            | HttpError::Forbidden(_) => Problem::MissingRight,
             HttpError::Auth(_) => Problem::UnknownToken,
             HttpError::V2(ApiError { code, message, .. }) => match code {
                 ErrorCode::Forbidden if message.ends_with(INACTIVE_TOKEN) => Problem::InactiveToken,

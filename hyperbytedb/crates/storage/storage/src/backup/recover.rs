@@ -299,6 +299,7 @@ fn infer_manifest(
         migration: None,
         tables,
         is_in_initial_sync: false,
+        is_secured: false,
     }
 }
 

@@ -45,6 +45,9 @@ pub struct LastApplied {
     /// written, and `None` if the cluster has had no correction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_removal: Option<u64>,
+    /// Whether the log has told all members that the cluster has required credentials.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_secured: bool,
 }
 
 impl LastApplied {

@@ -132,6 +132,8 @@ pub enum SchemaChange {
     Stream(StreamChange),
     Secret(SecretChange),
     Correction(CorrectionChange),
+    /// Makes every member remember that the cluster has required credentials.
+    Secure,
 }
 
 impl SchemaChange {
@@ -144,11 +146,12 @@ impl SchemaChange {
                 | SchemaChange::Task { .. }
                 | SchemaChange::Stream(_)
                 | SchemaChange::Secret(_)
+                | SchemaChange::Secure
                 | SchemaChange::Correction(CorrectionChange::Announce | CorrectionChange::Flush)
         )
     }
 
-    /// Returns true for a change that releases without the organization cannot apply.
+    /// Returns true for a change of what InfluxDB 2.x adds to the schema. This decides its encoding in the Raft log.
     #[must_use]
     pub fn concerns_organization(&self) -> bool {
         match self {

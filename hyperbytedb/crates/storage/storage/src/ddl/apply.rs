@@ -68,6 +68,7 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
         Stream(change) => organization::change_streams(state, context, change),
         Secret(change) => organization::change_secrets(state, context, change),
         Correction(change) => correction::apply_change(state, context, change),
+        Secure => state.secured.set(),
         Task { id, change } => organization::change_task(state, context, *id, change),
         CreateDatabase { name, policy } => create_database(state, context, name, policy.as_ref()),
         DropDatabase { name } => database::drop_database(state, context, name),
@@ -305,6 +306,7 @@ fn record_change(next: &mut LastApplied, change: &SchemaChange) {
             next.last_removal = Some(next.index);
         }
         SchemaChange::Correction(_) => next.last_removal = next.last_removal.or(Some(0)),
+        SchemaChange::Secure => next.is_secured = true,
         _ => {}
     }
 }

@@ -49,6 +49,11 @@ pub(crate) fn export(state: &EngineState) -> SchemaSnapshot {
 /// Replaces this node's schema by `snapshot` in one transaction. Points stay if their database and policy are the same
 /// in both schemas. Everything that is missing in the snapshot or was recreated is removed.
 pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<()> {
+    // This comes first, so that the node never has the cluster's schema without it.
+    if snapshot.applied.is_secured {
+        state.secured.set()?;
+    }
+
     let pending_deletes = {
         let positions = state.positions.lock();
         let plan = InstallPlan::new(state, snapshot, positions.visible)?;

@@ -285,7 +285,7 @@ impl LocalStore {
     }
 
     /// Checks that the directory is not empty: an unmounted disk must not cause all its files to be given up.
-    /// Summaries do not count, since their worker may have created its directory in the mount point.
+    /// Summaries and the marker of a secured node do not count, since they may have been created in the mount point.
     ///
     /// # Errors
     /// When the directory is empty or cannot be read.
@@ -293,7 +293,11 @@ impl LocalStore {
         let path = self.root.clone();
         let mut entries = fs::read_dir(&path)
             .map_err(|error| StorageError::io("cannot list directory", &path, error))?;
-        if entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == SUMMARY_DIRECTORY)) {
+        let proves_nothing = |entry: fs::DirEntry| {
+            let name = entry.file_name();
+            name == SUMMARY_DIRECTORY || name == secured_marker::FILE_NAME
+        };
+        if entries.all(|entry| entry.is_ok_and(proves_nothing)) {
             return Err(StorageError::EmptyDataDirectory { path, repair });
         }
         Ok(())

@@ -274,6 +274,21 @@ impl Schema {
         open.ok_or(StorageError::Migration(MigrationError::NotOpen))
     }
 
+    /// The names of all databases but those that the node fills by itself.
+    pub(crate) fn user_databases(&self) -> impl Iterator<Item = &str> {
+        self.databases
+            .keys()
+            .map(String::as_str)
+            .filter(|name| !system_databases::ALL.contains(name))
+    }
+
+    /// The tables in which users have stored points.
+    pub fn tables_with_points(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.user_databases()
+            .flat_map(|name| self.database_tables(name))
+            .filter(|table| table.series_count() > 0)
+    }
+
     /// Returns true if a policy may have points that were written by clients, not copied by the last migration.
     #[must_use]
     pub fn has_client_points(&self, database: &str, policy: &str) -> bool {

@@ -283,7 +283,8 @@ fn print_losses(report: &RecoveryReport) {
         && !report.manifest.users.iter().any(|user| user.admin)
     {
         print(
-            "there is no administrator: with authentication, anybody can become one, so create yours right after the start\n",
+            "there is no administrator: with authentication, create one on this machine after the start, with `hyperbytedb query \
+             \"CREATE USER admin WITH PASSWORD '…' WITH ALL PRIVILEGES\"`\n",
         );
     }
 }

@@ -80,6 +80,7 @@ pub(super) fn restore_node(command: &RestoreCommand, config: &Config) -> Result<
     let manifest = &stored.manifest;
     print(&format!("{}\n", describe_directories(config)));
     let bucket = mirror_settings(config);
+    let config_sets_auth = config.auth_basis == config::AuthBasis::Setting;
     // This comes before the lock, whose errors would advise stopping the node and adding `--force`.
     check_no_other_data(&command.from, &stored, &absolute_engine_config(config))?;
     let _lock = lock_for_replacement(config, command.force, || explain_refusal(config, manifest))?;
@@ -120,6 +121,9 @@ pub(super) fn restore_node(command: &RestoreCommand, config: &Config) -> Result<
     if let Some(predecessors) = predecessors {
         predecessors.write(&config.meta_dir)?;
         print("when the node starts, the restored state replaces the contents of its bucket\n");
+    }
+    if manifest.is_secured && !config_sets_auth {
+        print("the node will require credentials, as the node of the backup did\n");
     }
     print_destinations(manifest, &senders);
     let files = format_count(manifest.files().count() as u64, "file");

@@ -4,9 +4,8 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::ballast::BALLAST_FILE;
 use crate::error::{Result, StorageError};
-use crate::lock::LOCK_FILE;
+use crate::permanent_files::is_permanent_file;
 
 /// The subdirectories for the new store, and for a copy of the old one.
 const NEW_DIRECTORY: &str = "rebuilding-1";
@@ -104,7 +103,7 @@ fn store_files(store: &Path) -> Result<Vec<PathBuf>> {
     let mut files = Vec::new();
     for entry in fs::read_dir(store).map_err(list_error)? {
         let path = entry.map_err(list_error)?.path();
-        if path.is_file() && !path.ends_with(LOCK_FILE) && !path.ends_with(BALLAST_FILE) {
+        if path.is_file() && !is_permanent_file(&path) {
             files.push(path);
         }
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use client::output::{CommandError, format_count};
 use storage::backup::{OldFile, OldFileKind, list_old_files};
-use storage::{BALLAST_FILE, DirectoryLock, LOCK_FILE};
+use storage::{DirectoryLock, is_permanent_file};
 
 use crate::node_directories::REPLACED_DIR;
 use crate::restore::merge::MergeOptions;
@@ -265,7 +265,7 @@ pub fn store_files(directory: &Path) -> Result<Vec<PathBuf>, CommandError> {
     let mut files = Vec::new();
     for entry in entries {
         let path = entry.map_err(|error| unreadable(directory, error))?.path();
-        if !path.is_dir() && !path.ends_with(LOCK_FILE) && !path.ends_with(BALLAST_FILE) {
+        if !path.is_dir() && !is_permanent_file(&path) {
             files.push(path);
         }
     }
