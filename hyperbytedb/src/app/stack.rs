@@ -77,7 +77,10 @@ where
         // The origin check precedes the limits, so that a cross-origin web page cannot exhaust them.
         .layer(CheckOriginLayer::new(
             settings::origin_policy(config),
-            HttpOriginGuard::new(config, gate.engine.clone()),
+            HttpOriginGuard {
+                engine: gate.engine.clone(),
+                authenticator: gate.authenticator.clone(),
+            },
         ))
         .layer(RateLimitLayer::new(
             config.rate_limit.per_second(),

@@ -85,7 +85,7 @@ pub async fn handle(
         return Err(HttpError::ReadOnlyScript);
     }
     if unknown_page.is_some() && script.may_write() {
-        return Err(OriginError::UnknownPage.into());
+        return Err(OriginError::for_change(&request.headers).into());
     }
     let cost = query_cost::is_requested(&request.headers).then(Arc::default);
     let request = FluxRequest {

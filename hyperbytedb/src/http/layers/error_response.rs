@@ -5,8 +5,9 @@ use std::task::{Context, Poll};
 
 use http_server::layers::{
     FinishFuture, FinishResponse, OutcomeUnknown, Overloaded, RateLimited, ReceiveError,
+    has_password_dialog,
 };
-use hyper::header::{ACCEPT, CONNECTION, HeaderValue, ORIGIN};
+use hyper::header::{ACCEPT, CONNECTION, HeaderValue, ORIGIN, WWW_AUTHENTICATE};
 use hyper::{Request, Uri, Version};
 use tower::{BoxError, Layer, Service};
 
@@ -72,6 +73,7 @@ where
             uri: request.uri().clone(),
             is_http1: request.version() <= Version::HTTP_11,
             origin: headers.get(ORIGIN).cloned(),
+            has_password_dialog: has_password_dialog(headers),
             expects_counts: remote_write::expects_counts(&request),
             v2_form: V2ErrorForm::of(&request),
             replaces_v2: self.replaces_v2,
@@ -89,6 +91,8 @@ pub struct ErrorContext {
     /// cannot be mistaken for the next request, which uses another stream.
     is_http1: bool,
     origin: Option<HeaderValue>,
+    /// True for a browser. It gets no challenge, because it would add the password to the requests of foreign pages.
+    has_password_dialog: bool,
     /// True for remote write 2.0, whose responses say how much was written even if a layer has rejected the request.
     expects_counts: bool,
     v2_form: Option<V2ErrorForm>,
@@ -112,6 +116,9 @@ impl<E: Into<BoxError>> FinishResponse<Result<HttpResponse, E>> for ErrorContext
         iceberg_catalog::rewrite_error(&self.uri, &mut response);
         if let Some(form) = self.v2_form {
             form.rewrite(self.uri.path(), &mut response);
+        }
+        if self.has_password_dialog {
+            response.headers_mut().remove(WWW_AUTHENTICATE);
         }
         if self.expects_counts {
             remote_write::complete_counts(response.headers_mut());

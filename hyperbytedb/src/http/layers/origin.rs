@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use config::Config;
+use auth::Authenticator;
 use http_server::layers::{OriginError, OriginGuard};
 use hyper::header::ORIGIN;
 use hyper::{Method, Request};
@@ -13,21 +13,10 @@ use crate::http::common::format::ResponseFormat;
 use crate::http::common::response::{HttpResponse, ResponseBody};
 use crate::http::route_table::{self, RouteAction};
 
-/// Exempts the console page from the origin check, and exempts all routes if the node is protected by credentials.
+/// Tells the origin check what the routes do, and whether credentials protect them.
 pub struct HttpOriginGuard {
-    engine: Arc<Engine>,
-    /// True if authentication is on and the operator has not also restricted the origins.
-    relies_on_credentials: bool,
-}
-
-impl HttpOriginGuard {
-    #[must_use]
-    pub fn new(config: &Config, engine: Arc<Engine>) -> Self {
-        Self {
-            engine,
-            relies_on_credentials: config.auth.enabled && config.server.allowed_origins.is_empty(),
-        }
-    }
+    pub engine: Arc<Engine>,
+    pub authenticator: Arc<Authenticator>,
 }
 
 /// Returns true if the request opens the console. Any site may link to the console, because its page holds no data.
@@ -42,9 +31,26 @@ fn opens_console<B>(request: &Request<B>) -> bool {
 
 impl OriginGuard<ResponseBody> for HttpOriginGuard {
     fn is_exempt<In>(&self, request: &Request<In>) -> bool {
-        // Credentials protect the node only once it has an admin. Until then, anybody can create one.
         opens_console(request)
-            || (self.relies_on_credentials && self.engine.with_schema(Schema::has_admin))
+    }
+
+    fn requires_credentials(&self) -> bool {
+        // Credentials protect the node only once it has an admin. Until then, anybody can create one.
+        self.authenticator.is_enabled() && self.engine.with_schema(Schema::has_admin)
+    }
+
+    fn can_be_read_only<In>(&self, request: &Request<In>) -> bool {
+        let action = route_table::find(request.uri().path()).map(|route| route.action);
+        request.method().is_safe()
+            || matches!(
+                action,
+                Some(
+                    RouteAction::Query
+                        | RouteAction::QueryV2
+                        | RouteAction::Sql
+                        | RouteAction::PrometheusRead
+                )
+            )
     }
 
     /// The response has no CORS headers, so the page cannot even learn which server this is.

@@ -100,7 +100,7 @@ pub async fn handle(
         return Err(rejection);
     }
     if unknown_page.is_some() && read_only::rejection(&query).is_some() {
-        return Err(OriginError::UnknownPage.into());
+        return Err(OriginError::for_change(&request.headers).into());
     }
 
     let chunked = parameters.get("chunked") == Some("true");

@@ -133,3 +133,45 @@ fn foreign_origin_needs_credentials_and_cannot_create_admin() {
     sandbox.set("server", "allowed_origins", r#"["https://other.example"]"#);
     assert_eq!(status(sandbox.start().client(), as_admin), 403);
 }
+
+#[test]
+fn browser_gets_no_challenge_and_its_remembered_password_changes_nothing() {
+    /// `root:x`
+    const PASSWORD: (&str, &str) = ("Authorization", "Basic cm9vdDp4");
+    const BROWSER: (&str, &str) = ("User-Agent", "Mozilla/5.0 Gecko/20100101 Firefox/128.0");
+    let sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run(CREATE_ADMIN);
+    let created = send(client, "POST", "/query?q=CREATE+DATABASE+d", &[PASSWORD]);
+    assert_eq!(created.status, 200);
+
+    let show = "/query?q=SHOW+DATABASES";
+    for (header, has_challenge) in [(BROWSER, false), (("Sec-Fetch-Mode", "cors"), true)] {
+        let reply = send(client, "GET", show, &[header]);
+        assert_eq!(reply.status, 401);
+        assert_eq!(
+            reply.headers.contains_key("www-authenticate"),
+            has_challenge
+        );
+    }
+
+    let drop = "/query?q=DROP+DATABASE+d";
+    assert_eq!(send(client, "GET", drop, &[PASSWORD, BROWSER]).status, 403);
+    for target in [
+        drop,
+        "/write?db=d",
+        "/api/v2/delete?bucket=d",
+        "/api/v1/compact",
+    ] {
+        let reply = send(client, "POST", target, &[PASSWORD, FOREIGN_ORIGIN]);
+        assert_eq!(reply.status, 403, "{target}");
+        assert!(reply.text().contains(FOREIGN_ORIGIN.1), "{}", reply.text());
+    }
+
+    // As Grafana's "Browser" access does.
+    for method in ["GET", "POST"] {
+        let reply = send(client, method, show, &[PASSWORD, FOREIGN_ORIGIN]);
+        assert!(reply.text().contains(r#"["d"]"#), "{}", reply.text());
+    }
+}

@@ -73,6 +73,17 @@ impl Site {
             Host::Ipv6(address) => is_local_ipv6(*address),
         }
     }
+
+    /// Returns true if only the browser's own machine can serve pages at this site.
+    pub fn is_loopback(&self) -> bool {
+        match &self.host {
+            Host::Domain(name) => {
+                name.trim_end_matches('.').rsplit('.').next() == Some("localhost")
+            }
+            Host::Ipv4(address) => address.is_loopback() || address.is_unspecified(),
+            Host::Ipv6(address) => address.to_canonical().is_loopback(),
+        }
+    }
 }
 
 fn is_local_name(name: &str) -> bool {
@@ -136,6 +147,10 @@ impl AllowedOrigins {
 
     pub fn allows_all(&self) -> bool {
         self.allows_all
+    }
+
+    pub fn is_empty(&self) -> bool {
+        !self.allows_all && self.origins.is_empty()
     }
 
     pub fn contains(&self, origin: &PageOrigin) -> bool {

@@ -10,18 +10,24 @@ use futures_util::future::Either;
 use hyper::{Request, Response};
 use tower::{Layer, Service};
 
-use self::policy::OriginVerdict;
-pub use self::policy::{CONSOLE_HEADER, OriginError, OriginPolicy};
+pub use self::policy::{CONSOLE_HEADER, OriginError, OriginPolicy, has_password_dialog};
+use self::policy::{OriginVerdict, may_come_from_browser};
 
-/// A request extension for browser requests that do not reveal which page sent them. Such a request must be read-only.
+/// A request extension for browser requests whose page is hidden, or is not known to be trusted. Such a request must be
+/// read-only.
 #[derive(Debug, Clone, Copy)]
 pub struct UnknownPage;
 
 /// The parts of the check that the embedding server supplies.
 pub trait OriginGuard<Out>: Send + Sync + 'static {
-    /// Returns true if a request needs no check: it reveals nothing, or credentials protect it. Called only for requests
-    /// that the policy does not allow.
+    /// Returns true if a request needs no check, because it reveals nothing.
     fn is_exempt<In>(&self, request: &Request<In>) -> bool;
+
+    /// Returns true if credentials protect the server now.
+    fn requires_credentials(&self) -> bool;
+
+    /// Returns true if a request changes nothing, or its handler refuses changes when it has [`UnknownPage`].
+    fn can_be_read_only<In>(&self, request: &Request<In>) -> bool;
 
     /// The response to a rejected request.
     fn reject(&self, error: OriginError) -> Response<Out>;
@@ -78,13 +84,21 @@ where
 
     fn call(&mut self, mut request: Request<In>) -> Self::Future {
         let (policy, guard) = &*self.rules;
-        match policy.decide(&request) {
-            OriginVerdict::Allow => {}
-            _ if guard.is_exempt(&request) => {}
-            OriginVerdict::ReadOnly => {
+        if !may_come_from_browser(request.headers()) || guard.is_exempt(&request) {
+            return Either::Left(self.inner.call(request));
+        }
+
+        let error = match policy.decide(&request, guard.requires_credentials()) {
+            OriginVerdict::Allow => None,
+            OriginVerdict::ReadOnly if guard.can_be_read_only(&request) => {
                 request.extensions_mut().insert(UnknownPage);
+                None
             }
-            OriginVerdict::Reject(error) => return Either::Right(ready(Ok(guard.reject(error)))),
+            OriginVerdict::ReadOnly => Some(OriginError::for_change(request.headers())),
+            OriginVerdict::Reject(error) => Some(error),
+        };
+        if let Some(error) = error {
+            return Either::Right(ready(Ok(guard.reject(error))));
         }
         Either::Left(self.inner.call(request))
     }

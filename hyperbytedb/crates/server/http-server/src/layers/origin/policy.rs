@@ -16,9 +16,14 @@
 //! In a DNS rebinding attack, a foreign page points its own host name at this node and so becomes same-origin. Only the
 //! `Host` header reveals this. The attack needs a public host name, and only works over plain HTTP, because neither the
 //! node nor a proxy has a certificate for that name.
+//!
+//! Credentials are no proof of a trusted page if they are Basic, because a browser adds a password that it remembers
+//! to the requests of any page. It shows that page no response, since we never allow credentials in CORS.
 
 use http_common::origins::{AllowedOrigins, PageOrigin, Site};
-use hyper::header::{ACCEPT, ACCEPT_LANGUAGE, AsHeaderName, CONNECTION, HOST, ORIGIN};
+use hyper::header::{
+    ACCEPT, ACCEPT_LANGUAGE, AUTHORIZATION, AsHeaderName, CONNECTION, HOST, ORIGIN,
+};
 use hyper::header::{FORWARDED, HeaderName, REFERER, USER_AGENT};
 use hyper::{HeaderMap, Method, Request};
 use url::Host;
@@ -51,6 +56,15 @@ pub enum OriginError {
     OpaquePage,
 }
 
+impl OriginError {
+    /// The refusal of a change by a request that may only read.
+    #[must_use]
+    pub fn for_change(headers: &HeaderMap) -> Self {
+        header_text(headers, ORIGIN)
+            .map_or(Self::UnknownPage, |page| PageOrigin::parse(page).into())
+    }
+}
+
 impl From<PageOrigin> for OriginError {
     fn from(page: PageOrigin) -> Self {
         match page {
@@ -78,10 +92,52 @@ pub struct OriginPolicy {
 }
 
 impl OriginPolicy {
-    pub(super) fn decide<B>(&self, request: &Request<B>) -> OriginVerdict {
+    pub(super) fn decide<B>(
+        &self,
+        request: &Request<B>,
+        requires_credentials: bool,
+    ) -> OriginVerdict {
         if self.allowed.allows_all() {
             return OriginVerdict::Allow;
         }
+        if !requires_credentials {
+            return self.decide_by_page(request);
+        }
+
+        let verdict = if self.allowed.is_empty() {
+            OriginVerdict::Allow
+        } else {
+            self.decide_by_page(request)
+        };
+        if verdict == OriginVerdict::Allow && self.may_misuse_password(request) {
+            return OriginVerdict::ReadOnly;
+        }
+        verdict
+    }
+
+    /// Returns true if the browser may have added a remembered password to a link, or to the request of a foreign page.
+    /// DNS rebinding does not matter here, because a browser remembers a password for one host name.
+    fn may_misuse_password<B>(&self, request: &Request<B>) -> bool {
+        let headers = request.headers();
+        let scheme = header_text(headers, AUTHORIZATION).and_then(|text| text.split(' ').next());
+        let is_basic = scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case("basic"));
+        if !is_basic || headers.contains_key(CONSOLE_HEADER) {
+            return false;
+        }
+
+        // Even a page of this node is no excuse for a GET, because the notes of dashboards can contain links.
+        let Some(page) = header_text(headers, ORIGIN) else {
+            return may_lack_origin(request) && may_come_from_browser(headers);
+        };
+        let page = PageOrigin::parse(page);
+        let is_trusted = match &page {
+            PageOrigin::Site(site) => site.is_loopback() || is_same_origin(site, request),
+            PageOrigin::Opaque => header_text(headers, FETCH_SITE) == Some("same-origin"),
+        };
+        !is_trusted && !self.allowed.contains(&page)
+    }
+
+    fn decide_by_page<B>(&self, request: &Request<B>) -> OriginVerdict {
         let headers = request.headers();
         let Some(page) = header_text(headers, ORIGIN).or_else(|| header_text(headers, REFERER))
         else {
@@ -107,8 +163,7 @@ impl OriginPolicy {
             Some(_) => return OriginVerdict::Reject(OriginError::UnknownPage),
             None => {}
         }
-        let may_lack_origin = matches!(*request.method(), Method::GET | Method::HEAD);
-        if !may_lack_origin || !is_browser(headers) {
+        if !may_lack_origin(request) || !is_browser(headers) {
             return OriginVerdict::Allow;
         }
         if let Some(page) = self.rebindable_origin(request) {
@@ -125,15 +180,8 @@ impl OriginPolicy {
 
     /// Returns true if a page comes from this node or from the proxy in front of it.
     fn is_own_site<B>(&self, page: &Site, request: &Request<B>) -> bool {
-        let headers = request.headers();
-        let mut authorities = authority(request)
-            .into_iter()
-            .chain(header_text(headers, FORWARDED_HOST));
-        let is_same_origin = header_text(headers, FETCH_SITE) == Some("same-origin")
-            || headers.contains_key(CONSOLE_HEADER)
-            || authorities
-                .any(|host| Site::from_authority(&page.scheme, host).as_ref() == Some(page));
-        is_same_origin && (page.scheme == "https" || self.rebindable_origin(request).is_none())
+        is_same_origin(page, request)
+            && (page.scheme == "https" || self.rebindable_origin(request).is_none())
     }
 
     /// Returns the origin that a request is addressed to if its DNS name could be under an attacker's control.
@@ -156,6 +204,38 @@ impl OriginPolicy {
             || self.allowed.contains_host(&site.host);
         (!is_safe).then_some(PageOrigin::Site(site))
     }
+}
+
+fn is_same_origin<B>(page: &Site, request: &Request<B>) -> bool {
+    let headers = request.headers();
+    let mut authorities = authority(request)
+        .into_iter()
+        .chain(header_text(headers, FORWARDED_HOST));
+    header_text(headers, FETCH_SITE) == Some("same-origin")
+        || headers.contains_key(CONSOLE_HEADER)
+        || authorities.any(|host| Site::from_authority(&page.scheme, host).as_ref() == Some(page))
+}
+
+fn may_lack_origin<B>(request: &Request<B>) -> bool {
+    matches!(*request.method(), Method::GET | Method::HEAD)
+}
+
+/// Returns false for a request that the policy allows in any case.
+pub(super) fn may_come_from_browser(headers: &HeaderMap) -> bool {
+    headers.contains_key(ORIGIN)
+        || headers.contains_key(REFERER)
+        || headers.contains_key(FETCH_SITE)
+        || is_browser(headers)
+}
+
+/// Returns true if the sender would answer a Basic challenge with a dialog, and then remember the password.
+///
+/// This guess is narrower than that of the origin check, because a wrong one locks out a program that waits for the
+/// challenge. The HTTP libraries of Qt and Apple send the headers of a browser, but only browsers name Gecko.
+#[must_use]
+pub fn has_password_dialog(headers: &HeaderMap) -> bool {
+    headers.contains_key(FETCH_SITE)
+        || header_text(headers, USER_AGENT).is_some_and(|agent| agent.contains("Gecko"))
 }
 
 /// Guesses whether a browser sent a request that has no `Origin`, `Referer` or `Sec-Fetch-Site` header.

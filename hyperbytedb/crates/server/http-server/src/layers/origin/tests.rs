@@ -11,8 +11,13 @@ fn policy(allowed: &[&str]) -> OriginPolicy {
     }
 }
 
-/// Applies the policy to a request written as `METHOD host | name: value | …`.
+/// The verdict of a node without authentication.
 fn decide(policy: &OriginPolicy, head: &str) -> OriginVerdict {
+    policy.decide(&request(head), false)
+}
+
+/// Parses a request written as `METHOD host | name: value | …`.
+fn request(head: &str) -> Request<()> {
     let mut parts = head.split(" | ");
     let (method, host) = parts.next().unwrap().split_once(' ').unwrap();
     let mut request = Request::builder().method(method).header(HOST, host);
@@ -21,7 +26,7 @@ fn decide(policy: &OriginPolicy, head: &str) -> OriginVerdict {
         let (name, value) = header.split_once(": ").unwrap();
         request = request.header(name, value);
     }
-    policy.decide(&request.body(()).unwrap())
+    request.body(()).unwrap()
 }
 
 const FOREIGN_REQUESTS: &[&str] = &[
@@ -177,5 +182,84 @@ fn malformed_origin_entries_are_rejected() {
         "https://user@app.example",
     ] {
         assert!(AllowedOrigins::parse(&[entry.into()]).is_err(), "{entry}");
+    }
+}
+
+#[test]
+fn basic_credentials_allow_changes_only_to_programs_and_trusted_pages() {
+    let verdict = |allowed: &[&str], head: &str, scheme: &str| {
+        let request = request(&format!("{head} | authorization: {scheme} dTpw"));
+        policy(allowed).decide(&request, true)
+    };
+
+    for head in [
+        "POST 10.0.0.1:8086 | origin: http://evil.example",
+        "POST 10.0.0.1:8086 | origin: http://10.0.0.9",
+        "POST 10.0.0.1:8086 | origin: null",
+        "GET 10.0.0.1:8086 | browser",
+        "GET 10.0.0.1:8086 | browser | referer: http://10.0.0.1:8086/console/",
+        "GET db.example | sec-fetch-site: cross-site | sec-fetch-mode: navigate",
+    ] {
+        assert_eq!(
+            verdict(&[], head, "Basic"),
+            OriginVerdict::ReadOnly,
+            "{head}"
+        );
+        assert_eq!(verdict(&[], head, "Token"), OriginVerdict::Allow, "{head}");
+    }
+
+    for head in [
+        "GET db.example:8086 | user-agent: curl/8.5.0",
+        "GET db.example:8086 | sec-fetch-mode: cors | accept-language: * | connection: keep-alive",
+        "POST db.example:8086 | browser",
+        "POST db.example:8086 | origin: http://db.example:8086",
+        "POST 127.0.0.1:8086 | origin: http://db.example | x-hyperbytedb-console: 1",
+        "POST 10.0.0.1:8086 | origin: http://localhost:3000",
+    ] {
+        assert_eq!(verdict(&[], head, "Basic"), OriginVerdict::Allow, "{head}");
+    }
+
+    let from_nas = "POST 10.0.0.1:8086 | origin: http://nas";
+    assert_eq!(
+        verdict(&["http://nas"], from_nas, "Basic"),
+        OriginVerdict::Allow
+    );
+    assert_eq!(
+        verdict(&["http://pi"], from_nas, "Basic"),
+        OriginVerdict::ReadOnly
+    );
+}
+
+#[test]
+fn only_browsers_have_a_password_dialog() {
+    for (headers, expected) in [
+        ("sec-fetch-site: none", true),
+        (
+            "user-agent: Mozilla/5.0 (X11; rv:128.0) Gecko/20100101 Firefox/128.0",
+            true,
+        ),
+        (
+            "user-agent: Mozilla/5.0 (X11) AppleWebKit/537.36 (KHTML, like Gecko) Chrome/130",
+            true,
+        ),
+        (
+            "user-agent: node | sec-fetch-mode: cors | accept-language: *",
+            false,
+        ),
+        (
+            "user-agent: Mozilla/5.0 | accept-language: en,* | connection: keep-alive",
+            false,
+        ),
+        (
+            "user-agent: Mozilla/5.0 (Windows NT 10.0) WindowsPowerShell/5.1",
+            false,
+        ),
+    ] {
+        let request = request(&format!("GET nas | {headers}"));
+        assert_eq!(
+            has_password_dialog(request.headers()),
+            expected,
+            "{headers}"
+        );
     }
 }
