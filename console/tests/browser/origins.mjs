@@ -98,11 +98,11 @@ export const a_foreign_page_cannot_read_or_write = (browser, node) =>
     deepEqual(await node.query(`SHOW MEASUREMENTS ON "${VICTIM}"`), { results: [{ statement_id: 0 }] })
   })
 
-export const a_page_of_the_local_network_can_drop_a_database = (browser, node) =>
-  withPageAt('dashboard.lan', browser, node, async (page) => {
+export const a_page_of_the_same_machine_can_drop_a_database = (browser, node) =>
+  withPageAt('localhost', browser, node, async (page) => {
     for (const [name, send] of Object.entries(REQUESTS)) {
       await node.query(`CREATE DATABASE "${VICTIM}"`)
-      await page.evaluate(send, dropAt(nodeAt('db.lan', node)))
+      await page.evaluate(send, dropAt(node.url))
       equal(await hasVictim(node), false, name)
     }
   })

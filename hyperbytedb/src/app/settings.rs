@@ -153,10 +153,10 @@ pub fn origin_policy(config: &Config) -> OriginPolicy {
         // The entries were validated on load. The fallback allows fewer origins, never more.
         allowed: AllowedOrigins::parse(&server.allowed_origins).unwrap_or_default(),
         uses_tls: server.tls_enabled,
-        // The check is stricter for a listener on port 80, and both listeners share it.
-        port: clickhouse_port
-            .filter(|port| *port == 80)
-            .unwrap_or(server.port),
+        ports: std::iter::once(server.port)
+            .chain(clickhouse_port)
+            .collect(),
+        serves_other_machines: config.serves_other_machines(),
     }
 }
 

@@ -120,10 +120,18 @@ fn flux_query_is_answered_and_may_come_from_a_web_page() {
     assert!(reply.text().contains(",db/autogen,"), "{}", reply.text());
     let options = node
         .client()
-        .send("OPTIONS", "/api/v2/query", &[("Origin", "http://x")], ())
+        .send(
+            "OPTIONS",
+            "/api/v2/query",
+            &[("Origin", "http://localhost")],
+            (),
+        )
         .unwrap();
     assert_eq!(options.status, 200);
-    assert_eq!(options.header("Access-Control-Allow-Origin"), "http://x");
+    assert_eq!(
+        options.header("Access-Control-Allow-Origin"),
+        "http://localhost"
+    );
 }
 
 fn populated_node() -> (Sandbox, Node) {

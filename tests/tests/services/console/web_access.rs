@@ -175,3 +175,14 @@ fn browser_gets_no_challenge_and_its_remembered_password_changes_nothing() {
         assert!(reply.text().contains(r#"["d"]"#), "{}", reply.text());
     }
 }
+
+#[test]
+fn open_node_on_loopback_refuses_a_page_of_the_local_network() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    for (origin, status) in [("http://10.0.0.9", 403), ("http://localhost:3000", 200)] {
+        let target = "/query?q=CREATE+DATABASE+d";
+        let reply = send(node.client(), "POST", target, &[("Origin", origin)]);
+        assert_eq!(reply.status, status, "{origin}");
+    }
+}

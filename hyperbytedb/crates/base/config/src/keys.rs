@@ -106,9 +106,10 @@ section! {
         /// Port to listen on. 0 picks a free port and logs it.
         pub port: u16 = 8086,
         /// Additional web origins that may access the node from a browser, such as `https://grafana.example.com`. The
-        /// console and pages on the local network need no entry. `*` allows all origins. If the node requires
-        /// credentials and the list is empty, any page may use a token, and may read with a password. In the
-        /// environment variable, separate entries with commas. See [Web pages](http-server.md#web-pages).
+        /// console and pages on loopback need no entry, nor do pages on the local network if the node serves other
+        /// machines. `*` allows all origins. If the node requires credentials and the list is empty, any page may use a
+        /// token, and may read with a password. In the environment variable, separate entries with commas. See
+        /// [Web pages](http-server.md#web-pages).
         pub allowed_origins: Vec<String> = Vec::new(),
         /// Maximum size of a request body in bytes, before decompression. Larger requests get 413.
         /// Lower by default on [small machines](sizing.md#memory-limits).

@@ -14,8 +14,9 @@
 //! change anything.
 //!
 //! In a DNS rebinding attack, a foreign page points its own host name at this node and so becomes same-origin. Only the
-//! `Host` header reveals this. The attack needs a public host name, and only works over plain HTTP, because neither the
-//! node nor a proxy has a certificate for that name.
+//! `Host` header reveals this. The attack only works over plain HTTP, because neither the node nor a proxy has a
+//! certificate for that name. It needs a public host name, or else a machine of the local network that answers for a
+//! local name.
 //!
 //! Credentials are no proof of a trusted page if they are Basic, because a browser adds a password that it remembers
 //! to the requests of any page. It shows that page no response, since we never allow credentials in CORS.
@@ -88,7 +89,26 @@ pub enum OriginVerdict {
 pub struct OriginPolicy {
     pub allowed: AllowedOrigins,
     pub uses_tls: bool,
-    pub port: u16,
+    /// The main port, and that of ClickHouse's interface.
+    pub ports: Vec<u16>,
+    /// If false, other machines can reach the node only through a browser on its machine.
+    pub serves_other_machines: bool,
+}
+
+/// The pages that are trusted without an entry, besides the node's own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Trust {
+    Loopback,
+    LocalNetwork,
+}
+
+impl Trust {
+    fn covers(self, site: &Site) -> bool {
+        match self {
+            Self::Loopback => site.is_loopback(),
+            Self::LocalNetwork => site.is_local(),
+        }
+    }
 }
 
 impl OriginPolicy {
@@ -101,13 +121,18 @@ impl OriginPolicy {
             return OriginVerdict::Allow;
         }
         if !requires_credentials {
-            return self.decide_by_page(request);
+            let trust = if self.serves_other_machines {
+                Trust::LocalNetwork
+            } else {
+                Trust::Loopback
+            };
+            return self.decide_by_page(request, trust);
         }
 
         let verdict = if self.allowed.is_empty() {
             OriginVerdict::Allow
         } else {
-            self.decide_by_page(request)
+            self.decide_by_page(request, Trust::LocalNetwork)
         };
         if verdict == OriginVerdict::Allow && self.may_misuse_password(request) {
             return OriginVerdict::ReadOnly;
@@ -137,15 +162,15 @@ impl OriginPolicy {
         !is_trusted && !self.allowed.contains(&page)
     }
 
-    fn decide_by_page<B>(&self, request: &Request<B>) -> OriginVerdict {
+    fn decide_by_page<B>(&self, request: &Request<B>, trust: Trust) -> OriginVerdict {
         let headers = request.headers();
         let Some(page) = header_text(headers, ORIGIN).or_else(|| header_text(headers, REFERER))
         else {
-            return self.decide_without_page(request);
+            return self.decide_without_page(request, trust);
         };
         let page = PageOrigin::parse(page);
         let is_trusted = match &page {
-            PageOrigin::Site(site) => site.is_local() || self.is_own_site(site, request),
+            PageOrigin::Site(site) => trust.covers(site) || self.is_own_site(site, request, trust),
             PageOrigin::Opaque => header_text(headers, FETCH_SITE) == Some("same-origin"),
         };
         if is_trusted || self.allowed.contains(&page) {
@@ -154,7 +179,7 @@ impl OriginPolicy {
         OriginVerdict::Reject(page.into())
     }
 
-    fn decide_without_page<B>(&self, request: &Request<B>) -> OriginVerdict {
+    fn decide_without_page<B>(&self, request: &Request<B>, trust: Trust) -> OriginVerdict {
         let headers = request.headers();
         match header_text(headers, FETCH_SITE) {
             Some("same-origin") => return OriginVerdict::Allow,
@@ -166,7 +191,7 @@ impl OriginPolicy {
         if !may_lack_origin(request) || !is_browser(headers) {
             return OriginVerdict::Allow;
         }
-        if let Some(page) = self.rebindable_origin(request) {
+        if let Some(page) = self.rebindable_origin(request, trust) {
             return OriginVerdict::Reject(page.into());
         }
         if headers.contains_key(CONSOLE_HEADER) {
@@ -179,13 +204,13 @@ impl OriginPolicy {
     }
 
     /// Returns true if a page comes from this node or from the proxy in front of it.
-    fn is_own_site<B>(&self, page: &Site, request: &Request<B>) -> bool {
+    fn is_own_site<B>(&self, page: &Site, request: &Request<B>, trust: Trust) -> bool {
         is_same_origin(page, request)
-            && (page.scheme == "https" || self.rebindable_origin(request).is_none())
+            && (page.scheme == "https" || self.rebindable_origin(request, trust).is_none())
     }
 
     /// Returns the origin that a request is addressed to if its DNS name could be under an attacker's control.
-    fn rebindable_origin<B>(&self, request: &Request<B>) -> Option<PageOrigin> {
+    fn rebindable_origin<B>(&self, request: &Request<B>, trust: Trust) -> Option<PageOrigin> {
         let Some(site) = Site::from_authority("http", authority(request)?) else {
             // Browsers accept some names that are not valid in a URL.
             return Some(PageOrigin::Opaque);
@@ -193,14 +218,18 @@ impl OriginPolicy {
         // A page can forge proxy headers, but not the port in `Host`, so require both as evidence of a proxy.
         let headers = request.headers();
         let is_proxied = site.port.is_none()
-            && self.port != HTTP_PORT
+            && !self.ports.contains(&HTTP_PORT)
             && [FORWARDED_FOR, FORWARDED_HOST, FORWARDED.as_str()]
                 .iter()
                 .any(|name| headers.contains_key(*name));
+        // A name that is rebound to the node comes with the node's port, so another port is that of a proxy.
+        let is_local_proxy =
+            site.is_local() && !self.ports.contains(&site.port.unwrap_or(HTTP_PORT));
         let is_safe = self.uses_tls
             || is_proxied
+            || is_local_proxy
             || !matches!(site.host, Host::Domain(_))
-            || site.is_local()
+            || trust.covers(&site)
             || self.allowed.contains_host(&site.host);
         (!is_safe).then_some(PageOrigin::Site(site))
     }

@@ -7,7 +7,8 @@ fn policy(allowed: &[&str]) -> OriginPolicy {
     OriginPolicy {
         allowed: AllowedOrigins::parse(&entries).unwrap(),
         uses_tls: false,
-        port: 8086,
+        ports: vec![8086, 8123],
+        serves_other_machines: true,
     }
 }
 
@@ -161,7 +162,7 @@ fn rebinding_check_depends_on_tls_and_port() {
     let head = "GET db.example:8086 | browser";
     assert_eq!(decide(&with_tls, head), OriginVerdict::ReadOnly);
     let on_port_80 = OriginPolicy {
-        port: 80,
+        ports: vec![80],
         ..policy(&[])
     };
     let head = "POST evil.example | origin: http://evil.example | x-forwarded-for: 10.0.0.2";
@@ -261,5 +262,41 @@ fn only_browsers_have_a_password_dialog() {
             expected,
             "{headers}"
         );
+    }
+}
+
+#[test]
+fn open_node_on_loopback_trusts_no_page_of_another_machine() {
+    let policy = OriginPolicy {
+        serves_other_machines: false,
+        ..policy(&["http://pi.lan"])
+    };
+
+    for head in [
+        "POST 127.0.0.1:8086 | origin: http://10.0.0.9",
+        "GET 127.0.0.1:8086 | referer: http://hotel.lan/ | sec-fetch-site: cross-site",
+        // DNS rebinding with local names.
+        "POST hotel.lan:8086 | origin: http://hotel.lan:8086 | x-hyperbytedb-console: 1",
+        "POST hotel:8086 | origin: http://hotel:8086 | x-forwarded-for: 10.0.0.2",
+        "GET hotel.local:8123 | browser",
+    ] {
+        let verdict = decide(&policy, head);
+        assert!(matches!(verdict, OriginVerdict::Reject(_)), "{head}");
+    }
+
+    for head in [
+        "POST 127.0.0.1:8086 | origin: http://localhost:3000",
+        "POST 127.0.0.1:8086 | origin: http://app.localhost",
+        "POST 127.0.0.1:8086 | origin: http://[::1]:3000",
+        "POST 127.0.0.1:8086 | origin: http://pi.lan",
+        "POST db:8086 | user-agent: Telegraf/1.36",
+        // The console behind proxies that replace or keep `Host`.
+        "POST 127.0.0.1:8086 | origin: http://nas.lan | x-hyperbytedb-console: 1",
+        "POST nas.lan | origin: http://nas.lan",
+        "GET nas.lan:8080 | referer: http://nas.lan:8080/console/",
+        "POST 10.0.0.1:8086 | origin: http://10.0.0.1:8086",
+        "POST db.example | origin: https://db.example",
+    ] {
+        assert_eq!(decide(&policy, head), OriginVerdict::Allow, "{head}");
     }
 }
