@@ -296,12 +296,22 @@ fn sync_warnings(node: &Node) -> Vec<String> {
 /// A message for each current problem.
 #[must_use]
 pub fn current_problems(node: &Node) -> Vec<String> {
+    describe_problems(node, |_, full| full)
+}
+
+/// Like [`current_problems`], but without paths and the names of databases or measurements.
+#[must_use]
+pub fn public_problems(node: &Node) -> Vec<String> {
+    describe_problems(node, |cause, _| cause.to_string())
+}
+
+/// `choose` gets the mere cause and the full text of each problem that not everybody may read.
+fn describe_problems(node: &Node, choose: fn(&str, String) -> String) -> Vec<String> {
     let mut problems = Vec::new();
     if node.database_status.state.borrow().is_none() {
         let last_error = node.database_status.last_error.lock().clone();
-        problems.push(
-            last_error.unwrap_or_else(|| "the database of this node does not respond".into()),
-        );
+        let cause = "the database of this node does not respond";
+        problems.push(choose(cause, last_error.unwrap_or_else(|| cause.into())));
     }
     problems.extend(node.read_state(|state| Some(state.fence.as_ref()?.reason.clone())));
     problems.extend(node.loopback_warning.get().cloned());
@@ -309,11 +319,24 @@ pub fn current_problems(node: &Node) -> Vec<String> {
     problems.extend(node.lost_majority.lock().clone());
     problems.extend(node.half_alive_warnings.lock().iter().cloned());
     problems.extend(undelivered_warning(node));
-    problems.extend(sync_warnings(node));
+    for warning in sync_warnings(node) {
+        problems.push(choose(
+            "missing points cannot be fetched from a peer",
+            warning,
+        ));
+    }
     problems.extend(clock_skew_warning(node));
-    problems.extend(node.directory.tls().get().expiry_warning());
+    if let Some(warning) = node.directory.tls().get().expiry_warning() {
+        problems.push(choose(
+            "a TLS certificate expires soon, or has expired",
+            warning,
+        ));
+    }
     if let Some(error) = node.replication.hint_log.last_error.lock().clone() {
-        problems.push(format!("hints: {error}"));
+        problems.push(choose(
+            "hints: cannot be written",
+            format!("hints: {error}"),
+        ));
     }
     for peer in node.directory.peers() {
         if let Some(reason) = node.directory.block_reason(&peer.address) {

@@ -265,7 +265,6 @@ impl NodeServices {
             data_dir: std::path::absolute(&config.storage.data_dir).unwrap_or_default(),
             precautions: Precautions::new(config),
             takeover,
-            auth_enabled: config.auth.enabled,
             versions: VersionRule::new(&config.server),
             console_enabled: config.console.enabled,
             replaces_v2: config.influxdb2.is_replaced,

@@ -82,8 +82,6 @@ pub struct RouteBackends {
     pub iceberg_export: Option<ExportStatus>,
     /// `None` if `iceberg.location` is empty.
     pub iceberg_catalog: Option<IcebergCatalog>,
-    /// Whether authentication is on.
-    pub auth_enabled: bool,
     pub versions: VersionRule,
     /// Whether the web console is enabled.
     pub console_enabled: bool,
@@ -206,17 +204,25 @@ impl RouteBackends {
     }
 
     async fn ready(&self, request: &HttpRequest) -> Result<HttpResponse, HttpError> {
-        let probe = self.probe(request);
-        probe.ready(&request.parameters, &self.diagnostics).await
+        self.probe(request).ready(&self.diagnostics).await
     }
 
-    fn probe(&self, request: &HttpRequest) -> ping::HealthProbe<'_> {
+    async fn health(&self, request: &HttpRequest) -> HttpResponse {
+        self.probe(request).health().await
+    }
+
+    fn describe_session(&self, request: &HttpRequest) -> HttpResponse {
+        session::describe(request, self.authenticator.is_enabled(), &self.engine)
+    }
+
+    fn probe<'a>(&'a self, request: &'a HttpRequest) -> ping::HealthProbe<'a> {
         ping::HealthProbe {
             engine: &self.engine,
             cluster: self.cluster.as_deref(),
             panicked_workers: &self.panicked_workers,
             mirror: &self.mirror,
-            auth_enabled: self.auth_enabled,
+            authenticator: &self.authenticator,
+            request,
             version: self.versions.choose(&request.parameters, &request.headers),
         }
     }
@@ -401,14 +407,14 @@ impl RouteBackends {
             }
             RouteAction::Ping => Ok(self.ping(request)),
             RouteAction::Status => Ok(no_content()),
-            RouteAction::Health => Ok(self.probe(request).health()),
+            RouteAction::Health => Ok(Box::pin(self.health(request)).await),
             RouteAction::Ready => Box::pin(self.ready(request)).await,
             RouteAction::Metrics => monitoring::metrics(&request.method, self.scrape.as_ref()),
             RouteAction::DebugVars => Ok(self.debug_vars()),
             RouteAction::LogLevel => monitoring::log_level(&request.method, parameters),
             RouteAction::Precautions => Ok(self.precautions.describe(&self.backups)),
             RouteAction::Takeover => self.takeover.handle(&request.method),
-            RouteAction::Session => Ok(session::describe(request, self.auth_enabled, engine)),
+            RouteAction::Session => Ok(self.describe_session(request)),
             RouteAction::Statements => {
                 monitoring::statements(&request.method, parameters, &self.statements)
             }

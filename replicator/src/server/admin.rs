@@ -247,7 +247,11 @@ fn respond(status: StatusCode, content_type: &'static str, text: String) -> Resp
 }
 
 fn health(node: &Node) -> Response<Full<Bytes>> {
-    let problems = status::current_problems(node);
+    let problems = if node.config.auth.enabled {
+        status::public_problems(node)
+    } else {
+        status::current_problems(node)
+    };
     let health_status = if problems.is_empty() {
         "pass"
     } else {

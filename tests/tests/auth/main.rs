@@ -7,6 +7,7 @@ mod auth_states;
 mod authorization;
 mod certificate_warnings;
 mod first_admin;
+mod health;
 mod late_requests;
 mod open_nodes;
 mod private_files;

@@ -93,7 +93,8 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
     Route {
         description: "Reports whether this node is ready and has lost no data. A healthy node returns 200 with the \
         status `pass`. Otherwise, the response is 503 with the status `fail` and a `message` that gives the cause and \
-        the remedy. In a cluster, `member_state` is the node's [member state](../cluster/clustering.md#member-states).",
+        the remedy. If the node requires credentials, only an administrator gets the names of databases and \
+        measurements, and paths. In a cluster, `member_state` is the node's [member state](../cluster/clustering.md#member-states).",
         example: r#"curl --fail "$HYPERBYTEDB_URL/health""#,
         ..Route::probe("/health", "GET, HEAD, OPTIONS", RouteAction::Health)
     },

@@ -1,25 +1,63 @@
 //! `/ping`, `/health`, `/ready`, `/status`.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use auth::NO_ADMIN_WARNING;
+use auth::{Authenticator, NO_ADMIN_WARNING};
 use daemon::worker::PanickedWorkers;
 use http_server::layers::X_VERSION;
 use http_server::server::certificate_warning;
 use hyper::header::HeaderValue;
-use hyper::{Response, StatusCode};
+use hyper::{Request, Response, StatusCode};
 use mirror::MirrorStatus;
 use replication::{Cluster, MemberState};
 use services::monitor::Diagnostics;
-use storage::{Engine, Schema};
+use storage::{Engine, Schema, StorageError};
 
 use crate::http::common::error::HttpError;
-use crate::http::common::request::RequestParameters;
+use crate::http::common::request::{HttpRequest, RequestParameters};
 use crate::http::common::response::{HttpResponse, ResponseBody, json, no_content};
 
 /// A cluster node without an admin may only be behind its cluster, or about to create one.
 const NO_KNOWN_ADMIN_WARNING: &str = "no admin exists on this node yet. Unless its cluster has one or is creating \
     one, anybody can become one: create the first with CREATE USER … WITH ALL PRIVILEGES";
+
+/// Ends a message from which names or paths have been left out.
+const DETAILS_ADVICE: &str = " (log in as an administrator to see the details)";
+const NOT_MIRRORED: &str = "files are not being mirrored to S3";
+/// The longest time for which a probe waits for the check of its password.
+const MAX_LOGIN_WAIT: Duration = Duration::from_millis(500);
+
+/// A message in two wordings.
+struct Finding {
+    /// What anybody may read. It has no names of databases or measurements, and no paths.
+    public: String,
+    /// What an administrator gets.
+    full: String,
+}
+
+impl Finding {
+    fn new(public: impl Into<String>, full: String) -> Self {
+        Self {
+            public: public.into(),
+            full,
+        }
+    }
+
+    fn plain(text: String) -> Self {
+        Self::new(text.clone(), text)
+    }
+
+    /// A cause that anybody may read, followed by details for an administrator.
+    fn with_details(cause: &str, details: &str) -> Self {
+        Self::new(cause, format!("{cause}: {details}"))
+    }
+
+    fn append(&mut self, separator: &str, other: &Self) {
+        self.public = format!("{}{separator}{}", self.public, other.public);
+        self.full = format!("{}{separator}{}", self.full, other.full);
+    }
+}
 
 /// `/ping`: 204, or the version if `verbose` is set.
 pub fn ping(parameters: &RequestParameters, version: &'static str) -> HttpResponse {
@@ -42,64 +80,86 @@ pub struct HealthProbe<'a> {
     pub cluster: Option<&'a Cluster>,
     pub panicked_workers: &'a PanickedWorkers,
     pub mirror: &'a MirrorStatus,
-    pub auth_enabled: bool,
+    pub authenticator: &'a Arc<Authenticator>,
+    pub request: &'a HttpRequest,
     /// The version of InfluxDB to report.
     pub version: &'static str,
 }
 
 impl HealthProbe<'_> {
     /// `/health`: whether this node is ready, still has all its data, and may use its bucket.
-    pub fn health(&self) -> HttpResponse {
+    pub async fn health(&self) -> HttpResponse {
         let problem = self
             .unready_reason()
             .or_else(|| {
                 let refusal = self.mirror.lasting_refusal()?;
-                Some(format!("files are not being mirrored to S3: {refusal}"))
+                Some(Finding::with_details(NOT_MIRRORED, &refusal))
             })
             .or_else(|| data_loss_message(self.engine));
-        self.verdict(problem)
+        self.verdict(problem).await
     }
 
-    fn verdict(&self, problem: Option<String>) -> HttpResponse {
-        let (status, mut body) = match problem {
-            None => (
-                StatusCode::OK,
-                health_body("pass", &ready_message(self), self.version),
-            ),
-            Some(problem) => (
-                StatusCode::SERVICE_UNAVAILABLE,
-                health_body("fail", &problem, self.version),
-            ),
+    async fn verdict(&self, problem: Option<Finding>) -> HttpResponse {
+        let (status, verdict, finding) = match problem {
+            None => (StatusCode::OK, "pass", ready_message(self)),
+            Some(problem) => (StatusCode::SERVICE_UNAVAILABLE, "fail", problem),
         };
+        let message = if finding.public == finding.full || self.is_from_admin().await {
+            finding.full
+        } else {
+            finding.public + DETAILS_ADVICE
+        };
+
+        let mut body = health_body(verdict, &message, self.version);
         if let Some(cluster) = self.cluster {
             body["member_state"] = cluster.member_state().name().into();
         }
         json(status, &body)
     }
 
+    /// Probes are public, so the layers have not looked at their credentials. Unlike the layers, this neither asks the
+    /// cluster nor waits long.
+    async fn is_from_admin(&self) -> bool {
+        if !self.authenticator.is_enabled() {
+            return true;
+        }
+
+        let (mut head, ()) = Request::new(()).into_parts();
+        head.uri = self.request.uri.clone();
+        head.headers = self.request.headers.clone();
+        let authenticator = Arc::clone(self.authenticator);
+        // The task outlives the wait, so that even a slow machine knows the password at the next request.
+        let check = tokio::spawn(async move {
+            let query = head.uri.query().unwrap_or_default();
+            let identity = authenticator.identify(&head, query).await;
+            identity.is_ok_and(|identity| identity.is_admin())
+        });
+        matches!(
+            tokio::time::timeout(MAX_LOGIN_WAIT, check).await,
+            Ok(Ok(true))
+        )
+    }
+
     /// `/ready` of InfluxDB 2.x: reports this node's start time and uptime, or why clients should use another node.
     ///
     /// # Errors
     /// When `max_lag` is not a duration.
-    pub async fn ready(
-        &self,
-        parameters: &RequestParameters,
-        diagnostics: &Diagnostics,
-    ) -> Result<HttpResponse, HttpError> {
+    pub async fn ready(&self, diagnostics: &Diagnostics) -> Result<HttpResponse, HttpError> {
+        let parameters = &self.request.parameters;
         let max_lag = parameters.get("max_lag").map(parse_max_lag).transpose()?;
         // A rolling update restarts the members that will admit a new node only after that node is ready.
         let is_excused = parameters.get("allow_unjoined") == Some("true")
             && self.cluster.map(Cluster::member_state) == Some(MemberState::Unjoined)
             && write_failure_reason(self.engine, self.panicked_workers).is_none();
         if !is_excused && self.unready_reason().is_some() {
-            return Ok(self.health());
+            return Ok(self.health().await);
         }
         if !is_excused
             && let Some(cluster) = self.cluster
             && let Some(max_lag) = max_lag
             && let Some(reason) = cluster.excessive_lag(max_lag).await
         {
-            return Ok(self.verdict(Some(reason)));
+            return Ok(self.verdict(Some(Finding::plain(reason))).await);
         }
         let body = serde_json::json!({
             "status": "ready",
@@ -109,9 +169,9 @@ impl HealthProbe<'_> {
         Ok(json(StatusCode::OK, &body))
     }
 
-    fn unready_reason(&self) -> Option<String> {
+    fn unready_reason(&self) -> Option<Finding> {
         write_failure_reason(self.engine, self.panicked_workers)
-            .or_else(|| self.cluster?.unready_reason())
+            .or_else(|| self.cluster?.unready_reason().map(Finding::plain))
     }
 }
 
@@ -132,95 +192,133 @@ fn parse_max_lag(text: &str) -> Result<Duration, HttpError> {
     })
 }
 
-fn ready_message(probe: &HealthProbe<'_>) -> String {
+fn ready_message(probe: &HealthProbe<'_>) -> Finding {
     let engine = probe.engine;
-    let mirror = probe.mirror;
-    let mut message = "ready for queries and writes".to_string();
-    if probe.auth_enabled && !engine.with_schema(Schema::has_admin) {
+    let mut message = Finding::plain("ready for queries and writes".to_string());
+    for warning in warnings(probe) {
+        message.append("; warning: ", &warning);
+    }
+
+    if let Some(problem) = probe.mirror.last_error() {
+        message.append("; ", &Finding::with_details(NOT_MIRRORED, &problem));
+    }
+    if let Some(ahead_ms) = engine.excess_clock_skew_ms() {
+        let skew = format!("the wall clock is {ahead_ms} ms ahead of the cluster time: correct it");
+        message.append("; ", &Finding::plain(skew));
+    }
+    if engine.is_clock_suspect() {
+        let suspicion = "the wall clock is far ahead of the expected time: expired points are not removed from disk \
+             until the clock is corrected or has been stable for a day";
+        message.append("; ", &Finding::plain(suspicion.to_string()));
+    }
+    message
+}
+
+fn warnings(probe: &HealthProbe<'_>) -> Vec<Finding> {
+    let engine = probe.engine;
+    let mut warnings = Vec::new();
+    if probe.authenticator.is_enabled() && !engine.with_schema(Schema::has_admin) {
         let warning = if probe.cluster.is_some() {
             NO_KNOWN_ADMIN_WARNING
         } else {
             NO_ADMIN_WARNING
         };
-        message = format!("{message}; warning: {warning}");
+        warnings.push(Finding::plain(warning.to_string()));
     }
     if let Some(warning) = probe.cluster.and_then(Cluster::unconfirmed_warning) {
-        message = format!("{message}; warning: {warning}");
+        warnings.push(Finding::plain(warning));
     }
     if let Some(warning) = scheduler::lone_member_warning(engine, probe.cluster) {
-        message = format!("{message}; warning: {warning}");
+        warnings.push(Finding::plain(warning.to_string()));
     }
+
     if let Some(warning) = engine.orphan_warning() {
-        message = format!("{message}; warning: {warning}");
+        let count: String = warning.chars().take_while(char::is_ascii_digit).collect();
+        let cause = format!(
+            "{count} orphan(s) in storage.data_dir may have points that queries do not see"
+        );
+        warnings.push(Finding::new(cause, warning));
     }
     if let Some(warning) = certificate_warning() {
-        message = format!("{message}; warning: {warning}");
+        warnings.push(Finding::new(
+            "a TLS certificate expires soon, or has expired",
+            warning,
+        ));
     }
-    if let Some(warning) = mirror.saved_files_warning() {
-        message = format!("{message}; warning: {warning}");
+    if let Some(warning) = probe.mirror.saved_files_warning() {
+        let cause = "the S3 bucket has files that were saved when this member was replaced";
+        warnings.push(Finding::new(cause, warning));
     }
-    if let Some(problem) = mirror.last_error() {
-        message = format!("{message}; files are not being mirrored to S3: {problem}");
-    }
-    if let Some(ahead_ms) = engine.excess_clock_skew_ms() {
-        message = format!(
-            "{message}; the wall clock is {ahead_ms} ms ahead of the cluster time: correct it"
-        );
-    }
-    if engine.is_clock_suspect() {
-        format!(
-            "{message}; the wall clock is far ahead of the expected time: expired points are not removed from disk \
-             until the clock is corrected or has been stable for a day"
-        )
-    } else {
-        message
-    }
+    warnings
 }
 
 /// Describes the data that this node has lost, if any. The node can still serve and store everything else.
-fn data_loss_message(engine: &Engine) -> Option<String> {
+fn data_loss_message(engine: &Engine) -> Option<Finding> {
     if let Some(copy_path) = engine.corrupt_wal_copy() {
-        return Some(format!(
-            "the WAL was corrupt; this node's startup log lists what was lost. A copy of the corrupt WAL is in {}: \
-             remove it once you have dealt with the loss",
+        let cause = "the WAL was corrupt; this node's startup log lists what was lost";
+        let full = format!(
+            "{cause}. A copy of the corrupt WAL is in {}: remove it once you have dealt with the loss",
             copy_path.display()
+        );
+        return Some(Finding::new(
+            format!("{cause}. The node has kept a copy of the corrupt WAL"),
+            full,
         ));
     }
     if let Err(error) = engine.check_nothing_missing() {
-        return Some(error.to_string());
+        return Some(if matches!(error, StorageError::WritesMissing { .. }) {
+            Finding::plain(error.to_string())
+        } else {
+            Finding::new(
+                "this node has lost points of a measurement",
+                error.to_string(),
+            )
+        });
     }
+
     let (file_count, first_error) = engine.corrupt_files()?;
     let problem = format!(
         "{file_count} data file(s) cannot be read, and queries that need their corrupt parts fail"
     );
-    Some(match engine.recovery_advice() {
+    let full = match engine.recovery_advice() {
         Some(advice) => format!("{problem}. {advice}. The first error: {first_error}"),
         None => format!("{problem}: {first_error}"),
-    })
+    };
+    Some(Finding::new(problem, full))
 }
 
 /// The reason why this node cannot store points, if there is one.
-fn write_failure_reason(engine: &Engine, panicked_workers: &PanickedWorkers) -> Option<String> {
+fn write_failure_reason(engine: &Engine, panicked_workers: &PanickedWorkers) -> Option<Finding> {
     if let Some(reason) = engine.disk_full() {
-        return Some(format!("read-only: {reason}"));
+        return Some(Finding::new(
+            "read-only: a disk is almost full",
+            format!("read-only: {reason}"),
+        ));
     }
     if let Some(error) = engine.store_failure() {
-        return Some(format!(
+        let full = format!(
             "read-only: {error}; the node recovers by itself once the disk takes writes again, or logs why it cannot"
+        );
+        return Some(Finding::new(
+            "read-only: the WAL or the catalog takes no writes",
+            full,
         ));
     }
     if let [name, ..] = engine.panicked_workers().as_slice() {
-        return Some(format!(
+        return Some(Finding::plain(format!(
             "storage engine thread {name} has stopped: restart this node and see its log for the cause"
-        ));
+        )));
     }
     if let Some(name) = panicked_workers.first() {
-        return Some(format!(
+        return Some(Finding::plain(format!(
             "background worker {name} has stopped: restart this node and see its log for the cause"
-        ));
+        )));
     }
     let error = engine.flush_error()?;
-    Some(format!("flush failed: {error}"))
+    Some(Finding::new(
+        "flush failed: new points cannot be moved to data files",
+        format!("flush failed: {error}"),
+    ))
 }
 
 /// The response to OPTIONS.
