@@ -112,7 +112,7 @@ enum ConfigCommand {
         #[arg(long)]
         offline: bool,
     },
-    /// Print the configuration in effect
+    /// Print the configuration in effect, with its secrets masked
     Show {
         /// Print only settings that differ from the defaults
         #[arg(long)]
@@ -281,8 +281,8 @@ fn run_subcommand() -> ExitCode {
                 config_source::name_files(&loaded);
                 check_config(config, &loaded.warnings, offline)
             }
-            ConfigCommand::Show { changed: true } => print_toml(config.changed_to_toml()),
-            _ => print_toml(config.to_toml()),
+            ConfigCommand::Show { changed: true } => print_toml(config.masked().changed_to_toml()),
+            _ => print_toml(config.masked().to_toml()),
         },
         Some(Command::MigrateVolume(command)) => command.run(config),
         Some(Command::Health(health)) => health::run(&health, config, arguments.config.as_deref()),

@@ -1,6 +1,7 @@
 //! Removes tokens and the credentials of URLs from messages. Messages often quote invalid URLs, so no URL parser is used.
 
-const REDACTED: &str = "[REDACTED]";
+/// What stands in the place of a secret.
+pub const REDACTED: &str = "[REDACTED]";
 /// Query parameters that carry a secret.
 const SECRET_PARAMETERS: [&str; 3] = ["p", "password", "token"];
 /// A generated token has this many characters of URL-safe base64 before its padding.
@@ -20,6 +21,17 @@ pub fn redact_url(url: &str) -> String {
         return format!("{scheme}{REDACTED}");
     }
     format!("{scheme}{REDACTED}@{}", redact_parameters(address))
+}
+
+/// The error for a setting whose value was copied from the output of `config show`. Such a secret would be public.
+#[must_use]
+pub fn masked_setting_error(key: &str, value: &str) -> Option<String> {
+    value.contains(REDACTED).then(|| {
+        format!(
+            "{key}: contains {REDACTED}, which `hyperbytedb config show` prints in place of a secret: copy the real \
+             value from the original configuration"
+        )
+    })
 }
 
 /// Redacts the credentials of every URL in a text.

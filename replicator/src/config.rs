@@ -4,6 +4,7 @@ use std::path::Path;
 
 use figment::Figment;
 use figment::providers::{Format, Serialized};
+use observability::secrets::masked_setting_error;
 use proto::config::{Cluster, HintedHandoff, KeySpellings, SecuritySettings, Toml, environment};
 use serde::{Deserialize, Serialize};
 
@@ -92,6 +93,10 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
     })?;
     let mut errors = config.cluster.validate(config.security_settings());
     errors.extend(config.hinted_handoff.validate());
+    errors.extend(masked_setting_error(
+        "cluster.secret",
+        &config.cluster.secret,
+    ));
     let misspelt = KeySpellings::new(&Config::default()).misspelt_variables();
     errors.extend(
         misspelt
@@ -176,6 +181,18 @@ mod tests {
         std::fs::write(&path, text).unwrap();
 
         assert!(load(Some(&path)).unwrap().cluster.enabled);
+    }
+
+    #[test]
+    fn masked_secret_is_refused() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("node.toml");
+        std::fs::write(&path, "[cluster]\nenabled = true\nsecret = '[REDACTED]'\n").unwrap();
+        let error = load(Some(&path)).unwrap_err().to_string();
+        assert!(
+            error.contains("cluster.secret: contains [REDACTED]"),
+            "{error}"
+        );
     }
 
     #[test]

@@ -57,10 +57,35 @@ fn text_in_a_variable_stays_text_whatever_it_looks_like() {
     for text in ["007", "1e3", "true", "[x]", "12345"] {
         let mut show = sandbox.command(&["config", "show", "--changed"]);
         show.env("HYPERBYTEDB__UDP__1__DATABASE", text);
-        show.env("HYPERBYTEDB__AUTH__JWT_SECRET", text);
+        show.env("HYPERBYTEDB__STORAGE__S3__BUCKET", text);
         let shown = tools::run(&mut show);
-        for key in ["database", "jwt_secret"] {
+        for key in ["database", "bucket"] {
             assert!(shown.contains(&format!("{key} = {text:?}")), "{shown}");
+        }
+    }
+}
+
+#[test]
+fn config_show_masks_secrets_and_its_output_is_refused() {
+    let sandbox = Sandbox::new();
+    let saved = sandbox.path().join("saved.toml");
+    for arguments in [&["config", "show"][..], &["config", "show", "--changed"]] {
+        let mut show = sandbox.command(arguments);
+        show.env("HYPERBYTEDB__AUTH__JWT_SECRET", "hunter2");
+        show.env("HYPERBYTEDB__CLUSTER__SECRET", "hunter2");
+        let shown = tools::run(&mut show);
+        assert!(!shown.contains("hunter2"), "{shown}");
+
+        std::fs::write(&saved, shown).unwrap();
+        let mut check = sandbox.command(&["config", "check", "--config"]);
+        let output = check.arg(&saved).output().unwrap();
+        let errors = String::from_utf8_lossy(&output.stderr);
+        assert!(!output.status.success());
+        for key in ["auth.jwt_secret", "cluster.secret"] {
+            assert!(
+                errors.contains(&format!("{key}: contains [REDACTED]")),
+                "{errors}"
+            );
         }
     }
 }

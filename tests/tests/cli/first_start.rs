@@ -131,7 +131,7 @@ fn influxdb_variables_override_single_keys_of_influxdb_conf() {
         .filter(|line| line.contains('=') && !line.starts_with("footer_cache_mb"))
         .collect();
     for line in [
-        r#"jwt_secret = "jwt""#,
+        r#"jwt_secret = "[REDACTED]""#,
         "tls_enabled = true",
         r#"tls_cert_path = "both.pem""#,
         r#"tls_key_path = "both.pem""#,

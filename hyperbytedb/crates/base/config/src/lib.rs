@@ -24,6 +24,7 @@ mod peer_port;
 pub mod reference;
 mod repeated;
 mod scratch;
+mod secrets;
 pub mod service;
 mod sources;
 mod sql;
@@ -162,6 +163,7 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
     warnings.extend(oversights::tilde_warnings(&config));
     warnings.extend(peer_port::warnings(&config));
     validate::check_values(&config, &mut errors);
+    errors.extend(secrets::masked_value_errors(&config));
     errors.extend(influxdb.unmet_restrictions(&config, &settings));
     warnings.extend(influxdb.native.overridden_directories(&config));
     errors.extend(influxdb.native.abandoned_directories(&config));
