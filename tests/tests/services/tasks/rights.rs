@@ -201,3 +201,51 @@ fn dropping_a_user_names_the_tasks_of_the_user_and_of_the_tokens_which_can_be_ta
         assert_eq!(admin.run(&task, &json!({}))["status"], "success");
     }
 }
+
+#[test]
+fn error_of_a_run_is_shown_only_to_the_owner_and_to_readers_of_the_buckets() {
+    let (_sandbox, node) = start(&["doors"]);
+    let client = node.client();
+    let target = format!("/write?db=doors&u=root&p={ADMIN}");
+    let written = client.send("POST", &target, &[], r#"m code="open-sesame""#);
+    assert_eq!(written.unwrap().status, 204);
+    let rights: [&[&str]; 4] = [
+        &[
+            "read tasks",
+            "write tasks",
+            "read buckets doors",
+            "write buckets d",
+        ],
+        &["read tasks", "read buckets doors", "read buckets d"],
+        &["read tasks", "write tasks", "read buckets d"],
+        &["read tasks"],
+    ];
+    let tokens = rights.map(|rights| token(client, rights).0);
+    let [owner, reader, editor, lister] = tokens.each_ref().map(|token| Api(client, token));
+
+    let path = owner.create(&copy("doors").replace("|> to(", "|> toFloat() |> to("));
+    let run = text(&owner.run(&path, &json!({}))["links"]["self"]);
+
+    for target in [
+        TASKS.to_string(),
+        path.clone(),
+        format!("{path}/runs"),
+        format!("{path}/logs"),
+        format!("{run}/logs"),
+        run,
+    ] {
+        for (api, sees_value) in [
+            (owner, true),
+            (reader, true),
+            (editor, false),
+            (lister, false),
+        ] {
+            let seen = api.get(&target).to_string();
+            assert!(seen.contains("failed"), "{target}: {seen}");
+            assert_eq!(seen.contains("open-sesame"), sees_value, "{target}: {seen}");
+        }
+    }
+
+    let changed = editor.expect(200, "PATCH", &path, &json!({"description": "mine?"}));
+    assert!(!changed.to_string().contains("open-sesame"), "{changed}");
+}

@@ -24,11 +24,19 @@ type Result<T> = std::result::Result<T, ApiError>;
 #[serde(deny_unknown_fields)]
 struct EmptyBody {}
 
-pub(crate) fn get(service: &TaskService, id: ResourceId) -> Result<ApiResponse> {
-    Ok(ApiResponse::ok(task_json(
-        &service.engine,
-        &service.get(id.0)?,
-    )))
+/// A task as the sender of a request may see it. Every response with finished runs must begin with this, or with
+/// [`TaskService::visible_to`].
+fn visible_task(service: &TaskService, request: &ApiRequest, id: ResourceId) -> Result<Task> {
+    Ok(service.visible_to(&request.identity, service.get(id.0)?))
+}
+
+pub(crate) fn get(
+    service: &TaskService,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse> {
+    let task = visible_task(service, request, id)?;
+    Ok(ApiResponse::ok(task_json(&service.engine, &task)))
 }
 
 pub(crate) fn update(
@@ -42,6 +50,7 @@ pub(crate) fn update(
         ..parse_patch(request)?
     };
     let task = service.update(&request.identity, task, patch)?;
+    let task = service.visible_to(&request.identity, task);
     Ok(ApiResponse::ok(task_json(&service.engine, &task)))
 }
 
@@ -53,10 +62,11 @@ pub(crate) fn delete(service: &TaskService, id: ResourceId) -> Result<ApiRespons
 /// The events of one run, or of all runs that the task keeps, oldest first.
 pub(crate) fn logs(
     service: &TaskService,
+    request: &ApiRequest,
     id: ResourceId,
     run: Option<ResourceId>,
 ) -> Result<ApiResponse> {
-    let task = service.get(id.0)?;
+    let task = visible_task(service, request, id)?;
     let events = match run {
         Some(run) => find_run(&task, run)?.log(),
         None => runs(&task).iter().rev().flat_map(RunView::log).collect(),
@@ -66,10 +76,11 @@ pub(crate) fn logs(
 
 pub(crate) fn get_run(
     service: &TaskService,
+    request: &ApiRequest,
     task_id: ResourceId,
     run_id: ResourceId,
 ) -> Result<ApiResponse> {
-    let task = service.get(task_id.0)?;
+    let task = visible_task(service, request, task_id)?;
     Ok(ApiResponse::ok(find_run(&task, run_id)?.to_json()))
 }
 
@@ -89,6 +100,7 @@ pub(crate) fn retry_run(
 /// Only a requested run that has not ended can be canceled.
 pub(crate) fn cancel_run(
     service: &TaskService,
+    request: &ApiRequest,
     task_id: ResourceId,
     run_id: ResourceId,
 ) -> Result<ApiResponse> {
@@ -97,7 +109,7 @@ pub(crate) fn cancel_run(
     let run = task.requested.iter().find(|run| run.id == run_id.0);
     let run = run.ok_or_else(|| ApiError::new(ErrorCode::Conflict, "the run has already ended"))?;
     service.cancel_run(task.id, run)?;
-    get_run(service, task_id, run_id)
+    get_run(service, request, task_id, run_id)
 }
 
 pub(crate) fn create(service: &TaskService, request: &ApiRequest) -> Result<ApiResponse> {
@@ -131,7 +143,8 @@ pub(crate) fn list(service: &TaskService, request: &ApiRequest) -> Result<ApiRes
         (tasks.into_iter().cloned().collect::<Vec<Task>>(), links)
     });
     let is_basic = request.parameter("type") == Some("basic");
-    let tasks = tasks.into_iter().map(|mut task| {
+    let tasks = tasks.into_iter().map(|task| {
+        let mut task = service.visible_to(&request.identity, task);
         if is_basic {
             task.definition.flux.clear();
         }
@@ -176,7 +189,7 @@ pub(crate) fn list_runs(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse> {
-    let task = &service.get(id.0)?;
+    let task = &visible_task(service, request, id)?;
     let time = |name| parse_time(name, request.parameter(name));
     let after_ns = time("afterTime")?;
     let before_ns = time("beforeTime")?;

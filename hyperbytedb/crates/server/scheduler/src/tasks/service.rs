@@ -6,6 +6,8 @@
 //! - A client that changes the name or the schedule of another owner's task needs the rights on the script's buckets.
 //!   If the script sends or reads secrets, it must be an admin, for activating the task as well.
 //! - A requested run has only the rights that the requester shares with the owner.
+//!
+//! The errors and warnings of runs can quote what the owner may read, so not every client gets their text.
 
 use std::sync::Arc;
 
@@ -21,6 +23,10 @@ use task_script::{OptionPatch, SECOND_NS, ScriptBuckets, ScriptError, TaskFeatur
 
 /// The error of a run that a client has canceled.
 pub const CANCELED: &str = "the run was canceled";
+
+/// Stands for an error or a warning that the client may not read.
+const HIDDEN: &str =
+    "only the task's owner, and those who may read its buckets, can see this message";
 
 /// Why a request about a task is refused.
 #[derive(Debug, thiserror::Error)]
@@ -86,6 +92,53 @@ impl TaskService {
             .engine
             .with_schema(|schema| schema.organization.tasks.get(&id).cloned());
         task.ok_or(TaskError::NotFound)
+    }
+
+    /// Returns a task without the errors and warnings that `identity` may not read.
+    #[must_use]
+    pub fn visible_to(&self, identity: &Identity, mut task: Task) -> Task {
+        let mut messages: Vec<&mut String> = Vec::new();
+        for run in &mut task.finished {
+            messages.extend(
+                run.error
+                    .as_mut()
+                    .filter(|error| error.as_str() != CANCELED),
+            );
+            messages.extend(
+                run.report
+                    .as_mut()
+                    .and_then(|report| report.warning.as_mut()),
+            );
+        }
+
+        if !messages.is_empty() && !self.may_read_messages(identity, &task.definition) {
+            for message in messages {
+                HIDDEN.clone_into(message);
+            }
+        }
+        task
+    }
+
+    fn may_read_messages(&self, identity: &Identity, task: &TaskDefinition) -> bool {
+        if identity.is_admin() || identity.task_owner().as_ref() == Some(&task.owner) {
+            return true;
+        }
+        // A run masks the secrets in its error, but not what the script has made of them.
+        if TaskFeatures::find(&task.flux).reads_secrets && check_secret_right(identity).is_err() {
+            return false;
+        }
+        if identity.can_manage(Action::Read, ResourceType::Buckets, None) {
+            return true;
+        }
+
+        ScriptBuckets::find(&task.flux, self.engine.now_ns()).is_ok_and(|buckets| {
+            buckets.is_complete
+                && [&buckets.reads, &buckets.writes].into_iter().all(|used| {
+                    self.queries
+                        .check_buckets(identity, used, Access::Read)
+                        .is_ok()
+                })
+        })
     }
 
     /// Creates a task that runs with the rights of `identity`. It is active unless `patch` says otherwise.
