@@ -81,6 +81,7 @@ crate::section! {
         pub raft_dir: String = String::new(),
         /// Shared secret that authenticates requests between nodes. Required when `auth.enabled` is on, unless nodes
         /// present certificates (`server.tls_client_ca_path`); every certificate of those CAs then counts as a node's.
+        /// With neither, nodes know each other by their addresses. Generate one with `openssl rand -hex 16`.
         pub secret: String = String::new(),
         /// PEM file with the CA certificates used to verify other nodes. Empty = trust this node's own certificate and
         /// the system's CAs.

@@ -2,10 +2,15 @@
 //!
 //! If the cluster has a secret, only the secret makes a peer, because the authority in `server.tls_client_ca_path` may
 //! also sign the certificates of clients. Without a secret, every certificate of that authority does. With neither,
-//! nothing tells a peer from a stranger.
+//! only its address tells a peer from a stranger.
+
+mod addresses;
+
+use std::net::IpAddr;
 
 use subtle::ConstantTimeEq;
 
+pub use self::addresses::NodeAddresses;
 use crate::config::SecuritySettings;
 
 /// What a node requires of its peers.
@@ -14,6 +19,9 @@ pub struct PeerAuth {
     /// Empty if the cluster has no secret.
     pub secret: String,
     pub security: SecuritySettings,
+    /// The node serves other machines without credentials, so a check of addresses would protect nothing.
+    pub is_open: bool,
+    pub addresses: NodeAddresses,
 }
 
 /// What a caller has presented.
@@ -22,6 +30,8 @@ pub struct PeerCredentials<'a> {
     pub secret: Option<&'a [u8]>,
     /// The handshake has verified a certificate against `server.tls_client_ca_path`.
     pub has_certificate: bool,
+    /// Where the connection comes from; `None` unless it uses TCP.
+    pub address: Option<IpAddr>,
 }
 
 /// Why a caller may act as a peer.
@@ -29,7 +39,7 @@ pub struct PeerCredentials<'a> {
 pub enum PeerTrust {
     /// It has proved that it is one.
     Authenticated,
-    /// The node asks nobody for a proof.
+    /// The node asks for no proof, and has checked at most the caller's address.
     Unchecked,
 }
 
@@ -45,10 +55,30 @@ pub enum PeerRefusal {
     NoCertificate,
     #[error("cannot prove that it is a node: with auth.enabled, set cluster.secret on all nodes")]
     NoProofConfigured,
+    #[error(
+        "does not have the address of a listed peer or of a member: without cluster.secret, nodes know each other \
+         by their addresses. Add a new or moved node with `hyperbytedb cluster add-node`. Behind NAT or a proxy, set \
+         the same cluster.secret on all nodes"
+    )]
+    UnknownAddress,
 }
 
 impl PeerAuth {
-    /// Decides whether a caller may act as a peer.
+    /// Prepares [`PeerAuth::admit`] for a caller, if its address decides. `nodes` returns the `host:port` of each
+    /// program that this node knows in its cluster, including its own.
+    pub async fn look_up(&self, caller: Option<IpAddr>, nodes: impl FnOnce() -> Vec<String>) {
+        let has_proof = !self.secret.is_empty() || self.security.has_client_ca;
+        if has_proof || self.is_open {
+            return;
+        }
+
+        if let Some(caller) = caller.filter(|caller| !caller.is_loopback()) {
+            let nodes = nodes();
+            self.addresses.update(caller, &nodes).await;
+        }
+    }
+
+    /// Decides whether a caller may act as a peer. Call [`PeerAuth::look_up`] first.
     ///
     /// # Errors
     /// The proof that the caller lacks.
@@ -71,7 +101,12 @@ impl PeerAuth {
         if self.security.auth_enabled {
             return Err(PeerRefusal::NoProofConfigured);
         }
-        Ok(PeerTrust::Unchecked)
+
+        let is_node = |address| self.addresses.contains(address);
+        if self.is_open || caller.address.is_some_and(is_node) {
+            return Ok(PeerTrust::Unchecked);
+        }
+        Err(PeerRefusal::UnknownAddress)
     }
 }
 
@@ -83,7 +118,7 @@ pub fn secrets_match(provided: &[u8], expected: &[u8]) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::PeerRefusal::{NoCertificate, NoProofConfigured, WrongSecret};
+    use super::PeerRefusal::{NoCertificate, NoProofConfigured, UnknownAddress, WrongSecret};
     use super::PeerTrust::{Authenticated, Unchecked};
     use super::*;
 
@@ -92,6 +127,8 @@ mod tests {
         let auth = PeerAuth {
             secret: secret.to_string(),
             security,
+            is_open: true,
+            ..PeerAuth::default()
         };
         let mut verdicts = Vec::new();
         for secret in [None, Some(&b"shared"[..])] {
@@ -99,6 +136,7 @@ mod tests {
                 verdicts.push(auth.admit(PeerCredentials {
                     secret,
                     has_certificate,
+                    address: None,
                 }));
             }
         }
@@ -137,6 +175,29 @@ mod tests {
             };
             assert_eq!(verdicts("", without_ca), [without_proof; 4]);
         }
+    }
+
+    #[tokio::test]
+    async fn address_makes_a_peer_only_where_no_proof_is_configured() {
+        let verdict = async |secret: &str, address: &str| {
+            let auth = PeerAuth {
+                secret: secret.to_string(),
+                ..PeerAuth::default()
+            };
+            let address = address.parse().ok();
+            auth.look_up(address, || vec!["192.0.2.1:8086".to_string()])
+                .await;
+            auth.admit(PeerCredentials {
+                address,
+                ..PeerCredentials::default()
+            })
+        };
+
+        assert_eq!(verdict("", "192.0.2.1").await, Ok(Unchecked));
+        assert_eq!(verdict("", "127.0.0.2").await, Ok(Unchecked));
+        assert_eq!(verdict("", "192.0.2.2").await, Err(UnknownAddress));
+        assert_eq!(verdict("", "").await, Err(UnknownAddress));
+        assert_eq!(verdict("shared", "192.0.2.1").await, Err(WrongSecret));
     }
 
     #[test]

@@ -24,7 +24,7 @@ use crate::peer::tls::{self, SharedTls};
 use crate::raft::disk::RaftDisk;
 use crate::raft::log_store::LogStore;
 use crate::random::Random;
-use crate::sockets::{Listener, Sockets};
+use crate::sockets::{Listener, Sockets, SocketsFrom, TcpSockets};
 use crate::{anti_entropy, cluster, database_monitor, heartbeat, lifecycle, outbound, server};
 
 /// The disks, clocks, sockets and random numbers of a replicator. Simulations replace them.
@@ -76,12 +76,20 @@ impl Environment {
                 directory.display()
             ))
         })?;
+        let is_known_by_address =
+            config.cluster.secret.is_empty() && !config.security_settings().has_client_ca;
+        let sockets: Arc<dyn Sockets> = if is_known_by_address {
+            Arc::new(SocketsFrom(config.cluster.replicator_address()))
+        } else {
+            Arc::new(TcpSockets)
+        };
+
         Ok(Self {
             hints: Arc::new(hints),
             raft: Arc::new(raft),
             random: Arc::new(crate::random::SystemRandom::default()),
             clock: Arc::new(crate::clock::SystemClock),
-            sockets: Arc::new(crate::sockets::TcpSockets),
+            sockets,
         })
     }
 }

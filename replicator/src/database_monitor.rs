@@ -98,6 +98,7 @@ pub async fn refresh_state(node: &Node) {
             protocols: state.protocols().shared_with(PROTOCOL_VERSIONS),
             is_secured: Some(state.is_secured),
             release: state.release.clone(),
+            is_open: state.is_open,
         },
     );
 

@@ -103,7 +103,7 @@ async fn consult_database(node: &Node, peer: &PeerAddress) -> bool {
 }
 
 fn block_for_wrong_secret(node: &Node, address: &str) {
-    let reason = probe::WRONG_SECRET.to_string();
+    let reason = probe::refusal_reason(node).to_string();
     node.directory.set_block_reason(address, Some(reason));
 }
 

@@ -101,6 +101,8 @@ pub struct DataIdentity {
     pub is_secured: Option<bool>,
     /// The version of the database's program; empty if it is not known.
     pub release: String,
+    /// The database serves other machines without credentials.
+    pub is_open: bool,
 }
 
 /// The Raft instance of this node.
@@ -226,6 +228,20 @@ impl Node {
         let has_address = |member: &Member| member.cluster_addr == address;
         let is_current = self.raft.view.borrow().members.iter().any(has_address);
         is_current || self.applied_members().iter().any(has_address)
+    }
+
+    /// The `host:port` of each program that this node knows in its cluster, including its own.
+    #[must_use]
+    pub fn node_addresses(&self) -> Vec<String> {
+        let mut addresses = self.directory.known_addresses(self.peer_timeout());
+        addresses.extend_from_slice(&self.seeds.addresses);
+        addresses.push(self.config.cluster.replicator_address());
+        addresses.extend(
+            self.applied_members()
+                .into_iter()
+                .map(|member| member.cluster_addr),
+        );
+        addresses
     }
 
     #[must_use]

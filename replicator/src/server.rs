@@ -3,9 +3,11 @@
 pub mod access;
 pub mod admin;
 pub mod database;
+mod peer_gate;
 pub mod peers;
 
 use std::io;
+use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::sync::Arc;
@@ -19,7 +21,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use proto::frame::header;
 use proto::limits::MAX_MESSAGE_BYTES;
-use proto::peer_auth::{PeerAuth, PeerCredentials, PeerRefusal, secrets_match};
+use proto::peer_auth::{PeerCredentials, PeerRefusal, secrets_match};
 use proto::v1::peer_server::PeerServer;
 use proto::v1::replicator_server::ReplicatorServer;
 use proto::{ClusterError, ErrorCode};
@@ -31,6 +33,7 @@ use tower::Service;
 
 use self::access::MetricsAccess;
 use self::database::ReplicatorService;
+use self::peer_gate::PeerGate;
 use self::peers::PeerService;
 use crate::node::Node;
 use crate::sockets::{Listener, Stream};
@@ -86,6 +89,7 @@ fn refusal_response(caller: &str, refusal: PeerRefusal) -> Response<Body> {
 pub async fn serve_peers(node: Arc<Node>, listener: Box<dyn Listener>) {
     let permits = Arc::new(tokio::sync::Semaphore::new(MAX_CONNECTIONS));
     let access = Arc::new(MetricsAccess::default());
+    let gate = PeerGate::default();
     let mut connections = tokio::task::JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
@@ -102,6 +106,7 @@ pub async fn serve_peers(node: Arc<Node>, listener: Box<dyn Listener>) {
         };
         let node = node.clone();
         let access = access.clone();
+        let gate = gate.clone();
         let acceptor = node.directory.tls().get().server.map(TlsAcceptor::from);
         connections.spawn(async move {
             let _permit = permit;
@@ -110,7 +115,7 @@ pub async fn serve_peers(node: Arc<Node>, listener: Box<dyn Listener>) {
                     address: remote_addr,
                     has_certificate: false,
                 };
-                return serve_peer_connection(node, access, stream, caller).await;
+                return serve_peer_connection(node, access, gate, stream, caller).await;
             };
             match tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await {
                 Ok(Ok(stream)) => {
@@ -120,7 +125,7 @@ pub async fn serve_peers(node: Arc<Node>, listener: Box<dyn Listener>) {
                         address: remote_addr,
                         has_certificate: !certificates.is_empty(),
                     };
-                    serve_peer_connection(node, access, Box::new(stream), caller).await;
+                    serve_peer_connection(node, access, gate, Box::new(stream), caller).await;
                 }
                 Ok(Err(error)) => {
                     tracing::debug!(from = %remote_addr, %error, "TLS handshake failed");
@@ -134,21 +139,23 @@ pub async fn serve_peers(node: Arc<Node>, listener: Box<dyn Listener>) {
 async fn serve_peer_connection(
     node: Arc<Node>,
     access: Arc<MetricsAccess>,
+    gate: PeerGate,
     stream: Stream,
     caller: Caller,
 ) {
-    let peer_auth = Arc::new(PeerAuth {
-        secret: node.config.cluster.secret.clone(),
-        security: node.config.security_settings(),
-    });
+    let address = caller
+        .address
+        .parse::<SocketAddr>()
+        .ok()
+        .map(|address| address.ip());
     let service = PeerServer::new(PeerService { node: node.clone() })
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
-    serve(stream, move |request: Request<Incoming>| {
+    serve(stream, move |mut request: Request<Incoming>| {
         let node = node.clone();
         let mut service = service.clone();
         let caller = caller.clone();
-        let peer_auth = peer_auth.clone();
+        let gate = gate.clone();
         let access = access.clone();
         async move {
             let path = request.uri().path();
@@ -164,9 +171,15 @@ async fn serve_peer_connection(
             let credentials = PeerCredentials {
                 secret: provided_secret(request.headers()),
                 has_certificate: caller.has_certificate,
+                address,
             };
-            if let Err(refusal) = peer_auth.admit(credentials) {
-                return refusal_response(&caller.address, refusal);
+            let verdict = gate.admit(&node, path, credentials).await;
+            match verdict {
+                Ok(None) => {}
+                Ok(Some(former_member)) => {
+                    request.extensions_mut().insert(former_member);
+                }
+                Err(refusal) => return refusal_response(&caller.address, refusal),
             }
             match service.call(request).await {
                 Ok(response) => response,

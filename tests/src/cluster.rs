@@ -54,6 +54,8 @@ impl Cluster {
         for (host, node) in cluster.nodes.iter_mut().enumerate() {
             node.sandbox.launcher = network.launcher(host);
         }
+        // The tests are clients on another host, and send no credentials.
+        cluster.set("auth", "enabled", "false");
         cluster
     }
 

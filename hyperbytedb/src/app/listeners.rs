@@ -110,7 +110,6 @@ impl Port {
     ) -> Self {
         let address = config.cluster.cluster_addr.clone();
         let main_address = SocketAddr::from((Ipv4Addr::LOCALHOST, config.server.port));
-        let has_access_log = layers.access_log.is_some();
         let (gate, opener) = StartGate::closed(layers.wrap(refusal.clone()));
         let service = serve_only_peers(gate, layers.wrap(client_refusal));
         let (running, mut stopped) = oneshot::channel();
@@ -123,9 +122,7 @@ impl Port {
             let mut server = Server::new(Listeners::from(tcp), &settings)
                 .inspect_err(|error| tracing::error!("cannot listen for peers: {error}"))
                 .ok()?;
-            if has_access_log {
-                server.attach_client_addresses();
-            }
+            server.attach_client_addresses();
 
             tracing::info!("listening for peers at {}", server.url());
             Some(server.run(service, async { drop(stopped.await) }).await)

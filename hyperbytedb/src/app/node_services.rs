@@ -98,10 +98,11 @@ impl NodeServices {
             tracing::warn!(%error, "cannot record that this node requires credentials; keep auth.enabled = true");
         }
 
-        let cluster = &config.cluster;
-        let cluster = cluster
-            .enabled
-            .then(|| Arc::new(Cluster::new(engine.clone(), cluster.clone())));
+        let cluster = config.cluster.enabled.then(|| {
+            let mut cluster = Cluster::new(engine.clone(), config.cluster.clone());
+            cluster.is_open = settings::is_open(config);
+            Arc::new(cluster)
+        });
         let statistics: Arc<Statistics> = Arc::default();
         let components = SharedComponents {
             continuous_queries: ContinuousQueryList::new(engine.clone(), cluster.clone()),

@@ -9,7 +9,7 @@ use config::{AuthBasis, Config, Server};
 use http_common::origins::AllowedOrigins;
 use http_server::layers::{OriginPolicy, ReceiveLimits, ShedLimits};
 use http_server::server::{ConnectionTimeouts, ServerSettings};
-use proto::peer_auth::PeerAuth;
+use proto::peer_auth::{NodeAddresses, PeerAuth};
 use services::statement_summary::StatementRecorder;
 use sql::{EngineLimits, PoolSettings};
 
@@ -56,7 +56,15 @@ pub fn peer_auth(config: &Config) -> PeerAuth {
     PeerAuth {
         secret: config.cluster.secret.clone(),
         security: config.security_settings(),
+        is_open: is_open(config),
+        addresses: NodeAddresses::default(),
     }
+}
+
+/// Returns true if the node serves other machines without credentials.
+#[must_use]
+pub fn is_open(config: &Config) -> bool {
+    config.serves_other_machines() && !config.auth.enabled
 }
 
 /// The settings for delivery to subscribers, if subscriptions are enabled.

@@ -48,6 +48,8 @@ where
     In: Body<Data = Bytes, Error: std::fmt::Display> + Unpin + Send + 'static,
 {
     let body_limits = settings::body_limits(&config.server, config.cluster.body_limit_bytes());
+    // The loop guard relies on the addresses that the gate has looked up.
+    let peer_auth = gate.peer_auth.clone();
     ServiceBuilder::new()
         // This layer is outermost, so that every response, including errors from the layers below, carries a request id
         // and the version header that clients look for.
@@ -89,7 +91,7 @@ where
         // Authentication precedes reading the body, so that unauthorized clients are refused before they send it.
         .layer(AuthenticateLayer::new(gate))
         // The loop guard follows authentication, because the identity decides whether to trust the replication header.
-        .layer(LoopGuardLayer::new(settings::peer_auth(config), |error| {
+        .layer(LoopGuardLayer::new(peer_auth, |error| {
             HttpError::from(error).to_response(ResponseFormat::default())
         }))
         // The body is read before the concurrency limits apply, so that a slow sender does not occupy a slot that a

@@ -17,6 +17,21 @@ const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 pub const WRONG_SECRET: &str =
     "it does not accept this node's cluster.secret, which must be the same on all nodes";
 
+/// The problem with a node that refuses this one, which has no secret.
+const NO_SECRET: &str = "it does not take this node for a member. If it has a cluster.secret, set the same one here. \
+    Otherwise it knows members by their addresses or certificates: add a new or moved node with `hyperbytedb cluster \
+    add-node` on another member, and behind NAT or a proxy, set the same cluster.secret on all nodes";
+
+/// Explains why a node does not take this one for a peer.
+#[must_use]
+pub fn refusal_reason(node: &Node) -> &'static str {
+    if node.config.cluster.secret.is_empty() {
+        NO_SECRET
+    } else {
+        WRONG_SECRET
+    }
+}
+
 /// A database's response to the question where its replicator is.
 #[derive(Debug, PartialEq, Eq)]
 pub enum DatabaseReply {
@@ -57,7 +72,7 @@ pub async fn introduce(node: &Node, address: &str) -> Result<Option<Introduction
     let wrong_secret = || {
         ClusterError::new(
             ErrorCode::MembersRefused,
-            format!("{address}: {WRONG_SECRET}"),
+            format!("{address}: {}", refusal_reason(node)),
         )
     };
     let peer = node.directory.peer_address(address);

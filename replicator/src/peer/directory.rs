@@ -1,6 +1,6 @@
 //! The directory of the other nodes: their addresses, connections and last heartbeats.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -160,6 +160,24 @@ impl PeerDirectory {
             .values()
             .map(|info| info.peer.clone())
             .collect()
+    }
+
+    /// The addresses of both programs of each peer, and of the nodes that peers have named in heartbeats within
+    /// `max_age`. A node that lists only some members, or has been away, may not know its leader otherwise.
+    #[must_use]
+    pub fn known_addresses(&self, max_age: Duration) -> Vec<String> {
+        let peers = self.peers.lock();
+        let mut addresses = BTreeSet::new();
+        for (address, info) in peers.iter() {
+            addresses.insert(address);
+            addresses.extend(info.replicator_addr.as_ref());
+            if let Some(heartbeat) = &info.last_heartbeat
+                && heartbeat.received_at.elapsed() <= max_age
+            {
+                addresses.extend(heartbeat.introduction.peers.iter());
+            }
+        }
+        addresses.into_iter().cloned().collect()
     }
 
     /// The TLS configuration for connections to peers.

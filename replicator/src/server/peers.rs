@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use openraft::storage::Snapshot;
 use proto::limits::CheckLimits;
+use proto::peer_auth::PeerRefusal;
 use proto::v1::peer_server::Peer;
 use proto::v1::{
     CampaignRequest, CampaignResponse, DigestsResponse, FetchRequest, FetchResponse, HelloRequest,
@@ -18,6 +19,7 @@ use proto::v1::{
 use proto::{ClusterError, ErrorCode};
 use tonic::{Request, Response, Status, Streaming};
 
+use super::peer_gate::FormerMember;
 use crate::heartbeat::address_change::{has_missed_move, may_have_moved};
 use crate::heartbeat::admission::check_peer;
 use crate::heartbeat::introduction::local_introduction;
@@ -106,6 +108,7 @@ impl Peer for PeerService {
     ) -> Result<Response<HelloResponse>, Status> {
         let received_at_ns = self.node.clock.now_ns();
         let malformed = || ClusterError::new(ErrorCode::Malformed, "the heartbeat has no sender");
+        let is_former_member = request.extensions().get::<FormerMember>().is_some();
         let peer_introduction = request.into_inner().me.ok_or_else(malformed)?;
         peer_introduction.check()?;
 
@@ -117,6 +120,10 @@ impl Peer for PeerService {
         let address = address.unwrap_or_default();
 
         let (rejection_code, rejection) = match admission {
+            Ok(()) if is_former_member => {
+                let message = format!("{address} {}", PeerRefusal::UnknownAddress);
+                return Err(ClusterError::new(ErrorCode::WrongSecret, message).into());
+            }
             Ok(()) => {
                 if self.node.is_same_cluster(peer_introduction.sender.as_ref()) {
                     self.node.merge_last_runs(&peer_introduction.last_runs);

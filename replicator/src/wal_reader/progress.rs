@@ -109,6 +109,7 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
                     .is_some_and(|heartbeat| heartbeat.introduction.is_whole),
             alive: heartbeat
                 .is_some_and(|heartbeat| heartbeat.received_at.elapsed() <= peer_timeout),
+            replicator_addr: node.directory.replicator_addr(&address).unwrap_or_default(),
             cluster_addr: address,
         }
     };

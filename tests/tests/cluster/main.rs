@@ -27,6 +27,7 @@ mod old_names;
 mod one_way;
 mod operator;
 mod partition;
+mod peer_addresses;
 mod peer_auth;
 mod peer_port;
 mod rebuilds;

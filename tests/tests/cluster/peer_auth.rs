@@ -96,8 +96,6 @@ fn check_ports(settings: Settings, is_peer: fn(Caller) -> bool) {
     node.sandbox.unset("server", "bind_address");
     node.start();
     wait_until_listening(node);
-    let has_warned = node.sandbox.log().contains("can pose as a peer");
-    assert_eq!(has_warned, !is_secured);
 
     let sensor = authority.issue(directory.path(), "sensor", FASTEST_KEY_KIND);
     for has_certificate in [false, true] {
@@ -166,7 +164,7 @@ fn with_a_secret_and_no_client_ca_only_the_secret_makes_a_peer() {
 }
 
 #[test]
-fn with_neither_anybody_is_a_peer_and_the_node_warns() {
+fn with_neither_any_caller_on_the_nodes_own_machine_is_a_peer() {
     let settings = Settings {
         has_secret: false,
         has_client_ca: false,

@@ -9,7 +9,7 @@ use auth::{
     header_token,
 };
 use http_server::layers::{
-    AuthGate, HeadError, check_replication_header, peer_credentials, query_string,
+    AuthGate, HeadError, REPLICATED, check_replication_header, peer_credentials, query_string,
 };
 use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::http::request::Parts;
@@ -105,6 +105,13 @@ impl HttpGate {
     }
 
     async fn identify(&self, request: &Parts) -> Result<Identity, HttpError> {
+        if let Some(cluster) = &self.cluster
+            && request.headers.contains_key(REPLICATED)
+        {
+            let caller = peer_credentials(&request.headers, &request.extensions).address;
+            Box::pin(self.peer_auth.look_up(caller, || cluster.node_addresses())).await;
+        }
+
         let path = request.uri.path();
         let peer =
             check_replication_header(&self.peer_auth, &request.headers, &request.extensions)?;

@@ -50,7 +50,7 @@ fn is_peer_request<B>(request: &Request<B>) -> bool {
     let headers = request.headers();
     match (request.method(), request.uri().path()) {
         (&Method::GET | &Method::HEAD, "/ping") | (&Method::GET, "/cluster/nodes") => true,
-        // Without a secret, anybody may set the header. It must not make the port accept line protocol.
+        // Without a secret, any program on a peer's machine may set the header. It must not make the port accept line protocol.
         (&Method::POST, "/write") => {
             has_wal_entries(headers) && headers.get(REPLICATED).is_some_and(|value| value == "true")
         }

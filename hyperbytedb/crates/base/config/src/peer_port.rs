@@ -19,7 +19,7 @@ pub fn is_possible(config: &Config) -> bool {
     is_in_network_cluster(config) && port.map(str::parse) == Some(Ok(config.server.port))
 }
 
-/// Explains the peer port or its absence, and what a cluster without a secret allows.
+/// Explains the peer port or its absence.
 pub fn warnings(config: &Config) -> Vec<String> {
     let mut warnings = Vec::new();
     if !is_in_network_cluster(config) {
@@ -52,14 +52,6 @@ pub fn warnings(config: &Config) -> Vec<String> {
             "metrics.require_auth: the replicator's /metrics refuses all credentials unless server.bind_address is set"
                 .to_string(),
         );
-    }
-
-    if config.cluster.secret.is_empty() && server.tls_client_ca_path.is_empty() {
-        warnings.push(format!(
-            "cluster.secret: is not set, so anybody who reaches {address} or {} can pose as a peer, and read, change \
-             or drop all data. Set the same secret on all nodes",
-            config.cluster.replicator_address()
-        ));
     }
     warnings
 }

@@ -223,7 +223,6 @@ fn peer_port_needs_an_unset_bind_address_and_the_port_of_the_server() {
         let (has_peer_port, warnings) = load("", address);
         assert!(has_peer_port, "{address}");
         assert!(warnings.contains("serves only its peers"), "{warnings}");
-        assert!(warnings.contains("can pose as a peer"), "{warnings}");
     }
     for server in ["bind_address = '127.0.0.1'", "port = 9000"] {
         let (has_peer_port, warnings) = load(server, "192.0.2.1:8086");

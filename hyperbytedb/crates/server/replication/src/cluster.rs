@@ -66,6 +66,8 @@ pub struct ReplicatorProgress {
 pub struct Cluster {
     pub engine: Arc<Engine>,
     pub config: config::Cluster,
+    /// The node serves other machines without credentials; see [`proto::peer_auth::PeerAuth::is_open`].
+    pub is_open: bool,
     pub replicator: ReplicatorClient<InterceptedService<Channel, SecretHeader>>,
     pub progress: watch::Sender<ReplicatorProgress>,
     /// The number of the current Follow stream. A newer stream ends the older one.
@@ -151,6 +153,7 @@ impl Cluster {
             streamed_through: AtomicU64::new(engine.positions().visible),
             engine,
             config,
+            is_open: false,
             replicator,
             progress: watch::Sender::new(ReplicatorProgress::default()),
             follow_generation: watch::Sender::new(0),

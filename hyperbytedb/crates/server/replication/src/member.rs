@@ -1,12 +1,13 @@
 //! The member state of this node, and the error that clients get for a duty that it does not allow.
 
+use proto::config::parse_peers;
 use proto::member::{Duty, MemberState};
 use proto::v1::{Fence, MemberList};
 use proto::{ClusterError, ErrorCode};
 use storage::{Engine, MemberFacts, Schema};
 
 use super::cluster::Cluster;
-use super::convert::decode_from_catalog;
+use super::convert::{decode_from_catalog, membership};
 use super::error::{ChangeDecodeError, ReplicationError};
 
 /// A record that cannot be read still fences the node.
@@ -130,6 +131,26 @@ impl Cluster {
         let has_no_schema =
             |schema: &Schema| schema.databases.is_empty() && schema.users.is_empty();
         self.member_state() == MemberState::Unjoined && self.engine.with_schema(has_no_schema)
+    }
+
+    /// The `host:port` of each program that this node knows in its cluster, including its own.
+    #[must_use]
+    pub fn node_addresses(&self) -> Vec<String> {
+        let config = &self.config;
+        let mut addresses = vec![config.cluster_addr.clone(), config.replicator_address()];
+        let listed = parse_peers(&config.peers, false).unwrap_or_default();
+        addresses.extend(listed.into_iter().map(|peer| peer.address));
+
+        // The catalog knows the members while the replicator is down. A corrupt record admits nobody, and the replicator
+        // reports it.
+        if let Ok((Some(stored), _)) = membership(&self.engine.last_applied()) {
+            addresses.extend(stored.members.into_iter().map(|member| member.cluster_addr));
+        }
+
+        for peer in &self.progress.borrow().peers {
+            addresses.extend([peer.cluster_addr.clone(), peer.replicator_addr.clone()]);
+        }
+        addresses
     }
 
     /// Warns of configured nodes that the cluster has never seen. Until it has, it may be the second of two clusters.

@@ -114,6 +114,7 @@ impl DatabaseService {
                 applied.members.as_deref(),
             )?),
             has_own_schema: applied.cluster_id.is_none() && oldest_creation.is_some(),
+            is_open: self.cluster.is_open,
             schema_index: applied.schema_index,
             last_runs: last_runs::collect(&self.cluster),
             syncing: engine.is_syncing(),

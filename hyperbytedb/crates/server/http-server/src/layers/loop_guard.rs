@@ -9,10 +9,10 @@ use futures_util::future::Either;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::http::Extensions;
 use hyper::{Request, Response};
-use proto::peer_auth::{PeerAuth, PeerCredentials};
+use proto::peer_auth::{PeerAuth, PeerCredentials, PeerRefusal};
 use tower::{Layer, Service};
 
-use super::PeerCertificate;
+use super::{ClientAddress, PeerCertificate};
 
 /// The header that marks a replicated write if its value is `true`.
 pub const REPLICATED: HeaderName = HeaderName::from_static("x-hyperbytedb-replicated");
@@ -26,9 +26,9 @@ pub struct Replicated;
 /// A replication header from a sender that is not an authenticated peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "X-Hyperbytedb-Replicated is reserved for nodes of this cluster, and the sender is not an authenticated node"
+    "X-Hyperbytedb-Replicated is reserved for nodes of this cluster, and the sender is not an authenticated node. It {0}"
 )]
-pub struct ForgedReplicationHeader;
+pub struct ForgedReplicationHeader(PeerRefusal);
 
 /// What the sender of a request has presented to prove that it is a node.
 #[must_use]
@@ -39,6 +39,7 @@ pub fn peer_credentials<'a>(
     PeerCredentials {
         secret: headers.get(CLUSTER_SECRET).map(HeaderValue::as_bytes),
         has_certificate: extensions.get::<PeerCertificate>().is_some(),
+        address: extensions.get::<ClientAddress>().map(|address| address.0),
     }
 }
 
@@ -60,7 +61,7 @@ pub fn check_replication_header(
 
     match peers.admit(peer_credentials(headers, extensions)) {
         Ok(_) => Ok(Some(Replicated)),
-        Err(_) => Err(ForgedReplicationHeader),
+        Err(refusal) => Err(ForgedReplicationHeader(refusal)),
     }
 }
 
@@ -146,7 +147,7 @@ mod tests {
         peers: &PeerAuth,
         headers: &[(HeaderName, &str)],
         has_certificate: bool,
-    ) -> Result<bool, ForgedReplicationHeader> {
+    ) -> Result<bool, PeerRefusal> {
         let headers = headers
             .iter()
             .map(|(name, value)| (name.clone(), value.parse().unwrap()));
@@ -155,13 +156,18 @@ mod tests {
             extensions.insert(PeerCertificate(Arc::from([])));
         }
         let result = check_replication_header(peers, &headers.collect(), &extensions);
-        result.map(|replicated| replicated.is_some())
+        result
+            .map(|replicated| replicated.is_some())
+            .map_err(|forged| forged.0)
     }
 
     #[test]
     fn replication_header_is_trusted_only_from_peers() {
         let header = || (REPLICATED, "true");
-        let unsecured = PeerAuth::default();
+        let unsecured = PeerAuth {
+            is_open: true,
+            ..PeerAuth::default()
+        };
         let with_auth = requiring_users();
         let with_secret = PeerAuth {
             secret: "s".into(),
@@ -177,15 +183,15 @@ mod tests {
         assert_eq!(is_replicated(&unsecured, &[header()], false), Ok(true));
         assert_eq!(
             is_replicated(&with_auth, &[header()], true),
-            Err(ForgedReplicationHeader)
+            Err(PeerRefusal::NoProofConfigured)
         );
         assert_eq!(
             is_replicated(&with_secret, &[header()], true),
-            Err(ForgedReplicationHeader)
+            Err(PeerRefusal::WrongSecret)
         );
         assert_eq!(
             is_replicated(&with_secret, &[header(), (CLUSTER_SECRET, "t")], false),
-            Err(ForgedReplicationHeader)
+            Err(PeerRefusal::WrongSecret)
         );
         assert_eq!(
             is_replicated(&with_secret, &[header(), (CLUSTER_SECRET, "s")], false),
@@ -193,7 +199,7 @@ mod tests {
         );
         assert_eq!(
             is_replicated(&with_certificates, &[header()], false),
-            Err(ForgedReplicationHeader)
+            Err(PeerRefusal::NoCertificate)
         );
         assert_eq!(
             is_replicated(&with_certificates, &[header()], true),
