@@ -35,6 +35,9 @@ pub const REPLICATOR_PORT: u16 = 8087;
 /// The maximum number of nodes in a cluster.
 pub const MAX_MEMBERS: usize = 64;
 
+/// The placeholder in the manual, which everybody can read.
+const EXAMPLE_SECRET: &str = "choose-a-long-random-text";
+
 /// Keys that are accepted but have no effect.
 pub const IGNORED_KEYS: &[&str] = &[
     "cluster.replication_max_retries",
@@ -83,6 +86,8 @@ crate::section! {
         /// present certificates (`server.tls_client_ca_path`); every certificate of those CAs then counts as a node's.
         /// With neither, nodes know each other by their addresses. Generate one with `openssl rand -hex 16`.
         pub secret: String = String::new(),
+        /// File that contains the shared secret. It is read at the start, and only if `cluster.secret` is empty.
+        pub secret_file: String = String::new(),
         /// PEM file with the CA certificates used to verify other nodes. Empty = trust this node's own certificate and
         /// the system's CAs.
         pub tls_ca_path: String = String::new(),
@@ -223,6 +228,26 @@ pub struct SecuritySettings {
 }
 
 impl Cluster {
+    /// Takes the secret from `secret_file`, unless it is set or the cluster is disabled.
+    ///
+    /// # Errors
+    /// When the file cannot be read or is empty, as a message that begins with the key.
+    pub fn read_secret_file(&mut self) -> Result<(), String> {
+        let path = &self.secret_file;
+        if !self.enabled || !self.secret.is_empty() || path.is_empty() {
+            return Ok(());
+        }
+
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| format!("cluster.secret_file: cannot read {path}: {error}"))?;
+        if text.trim().is_empty() {
+            return Err(format!("cluster.secret_file: {path} is empty"));
+        }
+
+        self.secret = text.trim().to_string();
+        Ok(())
+    }
+
     /// The address where peers reach this node's replicator.
     #[must_use]
     pub fn replicator_address(&self) -> String {
@@ -369,6 +394,11 @@ impl Cluster {
             has_secret || self.database_grpc_addr.is_empty(),
             "cluster.secret: is required when the database and the replicator communicate over TCP \
              (cluster.database_grpc_addr)",
+        );
+        require(
+            self.secret != EXAMPLE_SECRET,
+            "cluster.secret: is the manual's example, which everybody knows. Generate one with `openssl rand -hex 16`, \
+             and set it on all nodes",
         );
         require(
             self.secret.bytes().all(|byte| (0x21..0x7f).contains(&byte)),

@@ -88,9 +88,13 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
         figment = figment.merge(Toml::file(file));
     }
     let figment = figment.merge(environment(&Config::default()));
-    let config: Config = figment.extract().map_err(|errors| {
+    let mut config: Config = figment.extract().map_err(|errors| {
         ConfigError(errors.into_iter().map(|error| error.to_string()).collect())
     })?;
+    config
+        .cluster
+        .read_secret_file()
+        .map_err(|error| ConfigError(vec![error]))?;
     let mut errors = config.cluster.validate(config.security_settings());
     errors.extend(config.hinted_handoff.validate());
     errors.extend(masked_setting_error(
@@ -193,6 +197,37 @@ mod tests {
             error.contains("cluster.secret: contains [REDACTED]"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn secret_comes_from_its_file_unless_it_is_set_and_is_never_empty_or_the_example() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, file) = (
+            directory.path().join("node.toml"),
+            directory.path().join("secret"),
+        );
+        let load_secret = |secret: &str| {
+            let text = format!(
+                "[cluster]\nenabled = true\nsecret = '{secret}'\nsecret_file = '{}'",
+                file.display()
+            );
+            std::fs::write(&path, text).unwrap();
+            load(Some(&path))
+                .map(|config| config.cluster.secret)
+                .map_err(|error| error.to_string())
+        };
+
+        assert_eq!(load_secret("set").unwrap(), "set");
+        assert!(load_secret("").unwrap_err().contains("cannot read"));
+        for (content, error) in [
+            ("\n", "is empty"),
+            ("choose-a-long-random-text", "openssl rand"),
+        ] {
+            std::fs::write(&file, content).unwrap();
+            assert!(load_secret("").unwrap_err().contains(error), "{error}");
+        }
+        std::fs::write(&file, "stored\n").unwrap();
+        assert_eq!(load_secret("").unwrap(), "stored");
     }
 
     #[test]

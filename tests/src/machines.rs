@@ -110,6 +110,7 @@ impl MachineGroup {
     /// address, so these are replaced with the values for `machine`.
     fn configure(&self, machine: usize, path: &str, settings: &str) {
         let adapted = settings
+            .replace("choose-a-long-random-text", "what-all-machines-share")
             .replace("node_id = 1\n", &format!("node_id = {machine}\n"))
             .replace(
                 "cluster_addr = \"10.0.0.1:",

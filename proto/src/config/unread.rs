@@ -7,9 +7,10 @@ use toml::Value;
 use super::ENV_PREFIX;
 
 /// The keys that protect a node unless they have one of the [`OPEN_VALUES`].
-const PROTECTING_KEYS: [&str; 11] = [
+const PROTECTING_KEYS: [&str; 12] = [
     "auth.enabled",
     "cluster.secret",
+    "cluster.secret_file",
     "collectd.security_level",
     "metrics.require_auth",
     "server.allowed_origins",

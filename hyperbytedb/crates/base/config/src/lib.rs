@@ -138,6 +138,11 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
     }
     access::decide(&mut config, takeover.is_some());
 
+    config
+        .cluster
+        .read_secret_file()
+        .map_err(|error| ConfigError(vec![error]))?;
+
     let mut warnings = settings.ignored_key_warnings();
     if config.influxdb2.is_replaced
         && !settings.contains("cardinality.max_tag_values_per_measurement")
