@@ -165,7 +165,9 @@ CMD ["serve"]
 FROM full AS drop-in
 USER 0:0
 WORKDIR /
-ENV HYPERBYTEDB_GIVE_UP_ROOT=true
+# Like InfluxDB 1.x, it serves other machines without credentials unless its settings require them.
+ENV HYPERBYTEDB_GIVE_UP_ROOT=true \
+    HYPERBYTEDB_REPLACES_INFLUXDB=true
 
 # Docker builds the last stage by default.
 FROM full AS hyperbytedb

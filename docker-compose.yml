@@ -21,6 +21,8 @@ x-node: &node
   security_opt: ["no-new-privileges"]
   mem_limit: ${NODE_MEMORY:-2g}
   stop_grace_period: 120s
+  depends_on: &after-secret
+    secret: {condition: service_completed_successfully}
   command: ["serve", "--config", "/etc/hyperbytedb/node.toml"]
   logging: &logging
     driver: json-file
@@ -35,6 +37,7 @@ x-replicator: &replicator
   security_opt: ["no-new-privileges"]
   mem_limit: ${REPLICATOR_MEMORY:-512m}
   stop_grace_period: 30s
+  depends_on: *after-secret
   logging: *logging
 
 # The replicators read the same configuration.
@@ -42,6 +45,7 @@ x-environment: &environment
   # Passed on only if it is set. A default of false would override an `auth.enabled` in deploy/node.toml.
   HYPERBYTEDB__AUTH__ENABLED:
   HYPERBYTEDB__CLUSTER__SECRET: ${CLUSTER_SECRET:-}
+  HYPERBYTEDB__CLUSTER__SECRET_FILE: /run/hyperbytedb-secret/secret
   HYPERBYTEDB__SQL__MEMORY_MAX_MB: ${SQL_MEMORY_MB:-1024}
   HYPERBYTEDB__STORAGE__BACKEND: ${STORAGE_BACKEND:-local}
   HYPERBYTEDB__STORAGE__S3__BUCKET: ${S3_BUCKET:-}
@@ -66,6 +70,10 @@ x-first-start: &first-start
   INFLUXDB_READ_USER: ${READER_USER:-}
   INFLUXDB_READ_USER_PASSWORD: ${READER_PASSWORD:-}
 
+# A database cannot see where its port is published. Beyond loopback, it does not start without authentication.
+x-published: &published
+  HYPERBYTEDB_PUBLISHED_ADDRESS: ${BIND:-127.0.0.1}
+
 x-cluster-1: &cluster-1
   <<: *environment
   HYPERBYTEDB__CLUSTER__NODE_ID: "1"
@@ -87,37 +95,52 @@ x-cluster-3: &cluster-3
 
 services:
   # One service builds each image: builds that finish together under one name make each other fail.
+
+  # Generates the secret that the nodes use unless CLUSTER_SECRET is set, once. The replicator's image always has a shell,
+  # and its directory gives the new volume to the nodes' user.
+  secret:
+    <<: *replicator
+    build: {context: ., target: replicator, args: &build-args {BINARIES: "${BINARIES:-compiled}"}}
+    restart: "no"
+    depends_on: {}
+    entrypoint: ["/bin/sh", "-euc"]
+    command:
+      - |
+        cd /var/lib/hyperbytedb-replicator
+        umask 077
+        [ -s secret ] || { head -c 24 /dev/urandom | base64 >secret.new; sync secret.new; mv secret.new secret; }
+    volumes: ["secret:/var/lib/hyperbytedb-replicator"]
+
   node1:
     <<: *node
-    build: {context: ., target: hyperbytedb, args: &build-args {BINARIES: "${BINARIES:-compiled}"}}
-    environment: {<<: [*cluster-1, *first-start]}
+    build: {context: ., target: hyperbytedb, args: *build-args}
+    environment: {<<: [*cluster-1, *first-start, *published]}
     ports: ["${BIND:-127.0.0.1}:${NODE1_PORT:-8086}:8086"]
-    volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "node1-data:/var/lib/hyperbytedb", "node1-run:/run/hyperbytedb", "certificates:/var/lib/hyperbytedb-tls:ro"]
+    volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "node1-data:/var/lib/hyperbytedb", "node1-run:/run/hyperbytedb", "secret:/run/hyperbytedb-secret:ro", "certificates:/var/lib/hyperbytedb-tls:ro"]
   replicator1:
     <<: *replicator
-    build: {context: ., target: replicator, args: *build-args}
     environment: *cluster-1
-    volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "replicator1-data:/var/lib/hyperbytedb-replicator", "node1-run:/run/hyperbytedb", "certificates:/var/lib/hyperbytedb-tls:ro"]
+    volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "replicator1-data:/var/lib/hyperbytedb-replicator", "node1-run:/run/hyperbytedb", "secret:/run/hyperbytedb-secret:ro", "certificates:/var/lib/hyperbytedb-tls:ro"]
 
   node2:
     <<: *node
-    environment: {<<: [*cluster-2, *first-start]}
+    environment: {<<: [*cluster-2, *first-start, *published]}
     ports: ["${BIND:-127.0.0.1}:${NODE2_PORT:-8186}:8086"]
-    volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "node2-data:/var/lib/hyperbytedb", "node2-run:/run/hyperbytedb", "certificates:/var/lib/hyperbytedb-tls:ro"]
+    volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "node2-data:/var/lib/hyperbytedb", "node2-run:/run/hyperbytedb", "secret:/run/hyperbytedb-secret:ro", "certificates:/var/lib/hyperbytedb-tls:ro"]
   replicator2:
     <<: *replicator
     environment: *cluster-2
-    volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "replicator2-data:/var/lib/hyperbytedb-replicator", "node2-run:/run/hyperbytedb", "certificates:/var/lib/hyperbytedb-tls:ro"]
+    volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "replicator2-data:/var/lib/hyperbytedb-replicator", "node2-run:/run/hyperbytedb", "secret:/run/hyperbytedb-secret:ro", "certificates:/var/lib/hyperbytedb-tls:ro"]
 
   node3:
     <<: *node
-    environment: {<<: [*cluster-3, *first-start]}
+    environment: {<<: [*cluster-3, *first-start, *published]}
     ports: ["${BIND:-127.0.0.1}:${NODE3_PORT:-8286}:8086"]
-    volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "node3-data:/var/lib/hyperbytedb", "node3-run:/run/hyperbytedb", "certificates:/var/lib/hyperbytedb-tls:ro"]
+    volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "node3-data:/var/lib/hyperbytedb", "node3-run:/run/hyperbytedb", "secret:/run/hyperbytedb-secret:ro", "certificates:/var/lib/hyperbytedb-tls:ro"]
   replicator3:
     <<: *replicator
     environment: *cluster-3
-    volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "replicator3-data:/var/lib/hyperbytedb-replicator", "node3-run:/run/hyperbytedb", "certificates:/var/lib/hyperbytedb-tls:ro"]
+    volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "replicator3-data:/var/lib/hyperbytedb-replicator", "node3-run:/run/hyperbytedb", "secret:/run/hyperbytedb-secret:ro", "certificates:/var/lib/hyperbytedb-tls:ro"]
 
   prometheus:
     image: ${PROMETHEUS_IMAGE:-prom/prometheus:v2.53.5}
@@ -197,6 +220,7 @@ services:
 
 volumes:
   certificates:
+  secret:
   s3-data:
   node1-data:
   node1-run:

@@ -16,8 +16,7 @@ pub mod processes;
 pub const ADMIN_PASSWORD: &str = "of-the-admin";
 
 /// The variables that a user chooses, and that no file in `deploy/` sets.
-const SECRETS: [(&str, &str); 3] = [
-    ("CLUSTER_SECRET", "what-all-share"),
+const SECRETS: [(&str, &str); 2] = [
     ("ADMIN_PASSWORD", ADMIN_PASSWORD),
     ("READER_PASSWORD", "of-the-reader"),
 ];

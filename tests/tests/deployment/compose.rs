@@ -32,6 +32,12 @@ const NODE_SERVICES: [&str; 6] = [
     "replicator3",
 ];
 
+/// Makes `curl` send the credentials of the manual's single node, and defines `admin`, which runs a subcommand in it.
+const AS_ADMIN: &str = r#"
+    export HYPERBYTEDB_PASSWORD=$(cat ~/password)
+    curl() { command curl --user "admin:$HYPERBYTEDB_PASSWORD" "$@"; }
+    admin() { docker exec --interactive -e HYPERBYTEDB_PASSWORD hyperbytedb hyperbytedb "$@" --user admin; }"#;
+
 /// The published ports of the databases.
 const NODE_PORTS: [u16; 3] = [8086, 8186, 8286];
 
@@ -60,7 +66,7 @@ impl<S: ServiceRunner> Deployment<S> {
         }
         deployment
             .services
-            .start(&[extra_services, &NODE_SERVICES[..]].concat());
+            .start(&[&["secret"][..], extra_services, &NODE_SERVICES[..]].concat());
         if profile == "tls" {
             let ca_file = tempfile::NamedTempFile::new().unwrap();
             let authority = wait::until("certificates", TIMEOUT, || {
@@ -249,11 +255,17 @@ fn run_all<S: ServiceRunner>(services: S, inspect: impl FnOnce(&S)) {
 fn check_single_node(containers: &DockerRunner, image: &str, check: impl FnOnce(sql::Shell)) {
     let blocks = page_blocks("docs/reference/containers.md");
     let block = blocks.iter().find(|block| block.is_tagged("sh docker"));
-    let (run, rest) = block.unwrap().text.split_once('\n').unwrap();
-    let run = run.strip_suffix(" hyperbytedb").unwrap();
-    let output = containers.shell(&format!("{run} {image}\n{rest}"));
+    let (run, rest) = block.unwrap().text.split_once(" hyperbytedb\n").unwrap();
+    // The manual keeps the password and the backups in the home directory.
+    let home = tempfile::tempdir().unwrap();
+    let enter = format!("export HOME={}", home.path().display());
+    let output = containers.shell(&format!("{enter}\n{run} {image}\n{rest}"));
     assert!(output.contains("ready for queries and writes"), "{output}");
-    check(&|commands: &str| containers.shell(commands));
+    let anonymous =
+        containers.shell("curl --silent --include 'http://127.0.0.1:8086/query?q=SHOW+USERS'");
+    assert!(anonymous.starts_with("HTTP/1.1 401"), "{anonymous}");
+
+    check(&|commands: &str| containers.shell(&format!("{enter}\n{AS_ADMIN}\n{commands}")));
     let _removed =
         containers.shell("docker rm --force --volumes hyperbytedb; docker volume rm hyperbytedb");
 }
@@ -265,22 +277,18 @@ fn check_backup_and_restore(shell: sql::Shell) {
         let tagged = blocks.iter().filter(|block| block.is_tagged(words));
         tagged.map(|block| block.text.as_str()).collect()
     };
-    // The manual keeps the backups in the home directory.
-    let home = tempfile::tempdir().unwrap();
 
     let output = shell(&format!(
-        "HOME={}
-         echo 'kept v=12345.5' | docker exec --interactive hyperbytedb hyperbytedb write --db demo
+        "echo 'kept v=12345.5' | admin write --db demo
          {}
-         docker exec hyperbytedb hyperbytedb query 'DROP DATABASE demo'
+         admin query 'DROP DATABASE demo'
          {}",
-        home.path().display(),
         tagged_text("sh docker backup"),
         tagged_text("sh docker restore"),
     ));
 
     assert_output_matches(&output, &tagged_text("text output"));
-    let points = shell("docker exec hyperbytedb hyperbytedb query --db demo 'SELECT v FROM kept'");
+    let points = shell("admin query --db demo 'SELECT v FROM kept'");
     assert!(points.contains("12345.5"), "{points}");
 }
 
@@ -321,15 +329,15 @@ fn check_slim_settings(containers: &DockerRunner) {
 fn check_slim_node(shell: sql::Shell) {
     sql::check_missing_engine(shell);
     shell(
-        "echo 'm v=12345.5' | docker exec --interactive hyperbytedb hyperbytedb write --db demo
-         docker exec hyperbytedb hyperbytedb compact --wait
+        "echo 'm v=12345.5' | admin write --db demo
+         admin compact --wait
          docker restart hyperbytedb",
     );
     wait::until("the slim node is ready again", TIMEOUT, || {
         let health = "docker exec hyperbytedb hyperbytedb health --ready >/dev/null 2>&1; echo $?";
         (shell(&format!("set +e; {health}")).trim() == "0").then_some(())
     });
-    let output = shell("docker exec hyperbytedb hyperbytedb query --db demo 'SELECT v FROM m'");
+    let output = shell("admin query --db demo 'SELECT v FROM m'");
     assert!(output.contains("12345.5"), "{output}");
 }
 

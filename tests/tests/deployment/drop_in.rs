@@ -186,7 +186,7 @@ fn check_typical_compose_file(containers: &DockerRunner, image: &str) {
     assert!(other_program.contains("uid=1500"), "{other_program}");
 
     let slim = project
-        .run_failing("docker run --rm -e INFLUXDB_DB=home -v $PWD/init:/docker-entrypoint-initdb.d hyperbytedb-slim");
+        .run_failing("docker run --rm -e HYPERBYTEDB__AUTH__ENABLED=false -e INFLUXDB_DB=home -v $PWD/init:/docker-entrypoint-initdb.d hyperbytedb-slim");
     assert!(slim.contains("2.sh") && slim.contains("no shell"), "{slim}");
     project.remove();
 }
@@ -196,7 +196,7 @@ fn check_typical_compose_file(containers: &DockerRunner, image: &str) {
 fn check_mounts(containers: &DockerRunner) {
     let project = Project::new(containers, "", DEFAULT_IMAGE);
     let root_owned =
-        project.run_failing("docker run --rm -v $PWD/new:/var/lib/influxdb hyperbytedb");
+        project.run_failing("docker run --rm -e HYPERBYTEDB__AUTH__ENABLED=true -v $PWD/new:/var/lib/influxdb hyperbytedb");
     assert!(root_owned.contains("user: \"0:0\""), "{root_owned}");
 
     project.write(

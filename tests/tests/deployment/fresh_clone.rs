@@ -205,5 +205,7 @@ fn docker_cluster_and_container_answer_the_readme_as_root() {
     shell("docker compose down --volumes; docker image rm hyperbytedb");
 
     shell(&readme_commands("docker build"));
-    check_readme_example(&shell);
+    let password = shell("docker exec hyperbytedb printenv INFLUXDB_ADMIN_PASSWORD");
+    let as_admin = format!("curl --user admin:{} ", password.trim());
+    check_readme_example(&|commands: &str| shell(&commands.replace("curl ", &as_admin)));
 }
