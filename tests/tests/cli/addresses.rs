@@ -33,6 +33,7 @@ fn isolated_sandbox() -> Sandbox {
     let mut sandbox = Sandbox::new();
     std::fs::write(sandbox.path().join("influxdb.conf"), INFLUXDB_CONF).unwrap();
     sandbox.unset("server", "bind_address");
+    sandbox.set("auth", "enabled", "false");
     sandbox.unshare("--net", PREPARATION);
     sandbox
 }

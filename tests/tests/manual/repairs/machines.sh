@@ -55,6 +55,9 @@ meta_dir = '$STATE/meta'
 [cluster]
 socket_dir = '$ROOT/run'
 replicator_dir = '$STATE/replicator'"
+        if [ "$1" != local ]; then
+            configure $'[auth]\nenabled = false'
+        fi
     fi
     cd "$ROOT" || exit
 }
