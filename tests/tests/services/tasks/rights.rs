@@ -248,4 +248,14 @@ fn error_of_a_run_is_shown_only_to_the_owner_and_to_readers_of_the_buckets() {
 
     let changed = editor.expect(200, "PATCH", &path, &json!({"description": "mine?"}));
     assert!(!changed.to_string().contains("open-sesame"), "{changed}");
+
+    // A new script makes the editor the owner, but not of the earlier runs.
+    let script =
+        r#"option task = {name: "mine", every: 1d} from(bucket: "d") |> range(start: -1h)"#;
+    editor.expect(200, "PATCH", &path, &json!({ "flux": script }));
+    let seen = editor.get(&format!("{path}/runs")).to_string();
+    assert!(
+        seen.contains("failed") && !seen.contains("open-sesame"),
+        "{seen}"
+    );
 }

@@ -9,6 +9,7 @@
 //!
 //! The errors and warnings of runs can quote what the owner may read, so not every client gets their text.
 
+use std::cell::LazyCell;
 use std::sync::Arc;
 
 use auth::{Authenticator, Identity, generate_id};
@@ -25,8 +26,15 @@ use task_script::{OptionPatch, SECOND_NS, ScriptBuckets, ScriptError, TaskFeatur
 pub const CANCELED: &str = "the run was canceled";
 
 /// Stands for an error or a warning that the client may not read.
-const HIDDEN: &str =
-    "only the task's owner, and those who may read its buckets, can see this message";
+const HIDDEN: &str = "only the task's owner, and those who may read its buckets, can see this message; after a change of the task, \
+     only an admin can";
+
+/// Returns true if a client may read whatever any script can quote.
+fn may_read_any_message(identity: &Identity) -> bool {
+    identity.is_admin()
+        || (identity.can_manage(Action::Read, ResourceType::Buckets, None)
+            && check_secret_right(identity).is_ok())
+}
 
 /// Why a request about a task is refused.
 #[derive(Debug, thiserror::Error)]
@@ -97,30 +105,32 @@ impl TaskService {
     /// Returns a task without the errors and warnings that `identity` may not read.
     #[must_use]
     pub fn visible_to(&self, identity: &Identity, mut task: Task) -> Task {
-        let mut messages: Vec<&mut String> = Vec::new();
-        for run in &mut task.finished {
-            messages.extend(
-                run.error
-                    .as_mut()
-                    .filter(|error| error.as_str() != CANCELED),
-            );
-            messages.extend(
-                run.report
-                    .as_mut()
-                    .and_then(|report| report.warning.as_mut()),
-            );
-        }
+        // Asked at most once, since it may have to parse the script.
+        let may_read_present = LazyCell::new(|| self.may_read_messages(identity, &task.definition));
+        let may_read_any = may_read_any_message(identity);
 
-        if !messages.is_empty() && !self.may_read_messages(identity, &task.definition) {
-            for message in messages {
-                HIDDEN.clone_into(message);
+        for run in &mut task.finished {
+            let error = run.error.as_mut().filter(|error| *error != CANCELED);
+            let warning = run
+                .report
+                .as_mut()
+                .and_then(|report| report.warning.as_mut());
+
+            // An earlier run may have had another script and owner. The time of the update has only whole seconds.
+            let is_earlier = task
+                .updated_ns
+                .is_some_and(|updated_ns| run.started_ns < updated_ns + SECOND_NS);
+            for message in error.into_iter().chain(warning) {
+                if !may_read_any && (is_earlier || !*may_read_present) {
+                    HIDDEN.clone_into(message);
+                }
             }
         }
         task
     }
 
     fn may_read_messages(&self, identity: &Identity, task: &TaskDefinition) -> bool {
-        if identity.is_admin() || identity.task_owner().as_ref() == Some(&task.owner) {
+        if identity.task_owner().as_ref() == Some(&task.owner) {
             return true;
         }
         // A run masks the secrets in its error, but not what the script has made of them.
