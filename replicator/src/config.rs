@@ -175,19 +175,6 @@ mod tests {
     }
 
     #[test]
-    fn shown_configuration_of_an_earlier_release_loads_with_its_obsolete_keys() {
-        let shown = include_str!(
-            "../../hyperbytedb/crates/base/config/tests/fixtures/shown-with-obsolete-keys.toml"
-        );
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("node.toml");
-        let text = shown.replace("[cluster]\nenabled = false", "[cluster]\nenabled = true");
-        std::fs::write(&path, text).unwrap();
-
-        assert!(load(Some(&path)).unwrap().cluster.enabled);
-    }
-
-    #[test]
     fn masked_secret_is_refused() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("node.toml");
@@ -228,6 +215,19 @@ mod tests {
         }
         std::fs::write(&file, "stored\n").unwrap();
         assert_eq!(load_secret("").unwrap(), "stored");
+    }
+
+    #[test]
+    fn shown_configuration_of_an_earlier_release_loads_with_its_obsolete_keys() {
+        let shown = include_str!(
+            "../../hyperbytedb/crates/base/config/tests/fixtures/shown-with-obsolete-keys.toml"
+        );
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("node.toml");
+        let text = shown.replace("[cluster]\nenabled = false", "[cluster]\nenabled = true");
+        std::fs::write(&path, text).unwrap();
+
+        assert!(load(Some(&path)).unwrap().cluster.enabled);
     }
 
     #[test]

@@ -46,7 +46,7 @@ impl MetricsAccess {
 }
 
 /// Without the key, the database decides. Until it has responded, it may be a secured one.
-fn may_require_credentials(node: &Node) -> bool {
+pub(super) fn may_require_credentials(node: &Node) -> bool {
     let is_secured = node.database_status.identity.read().is_secured;
     node.config.auth.enabled || is_secured.unwrap_or(true)
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use http_body_util::Full;
 use hyper::{Response, StatusCode};
 
+use super::access::may_require_credentials;
 use crate::node::Node;
 use crate::status;
 
@@ -247,7 +248,7 @@ fn respond(status: StatusCode, content_type: &'static str, text: String) -> Resp
 }
 
 fn health(node: &Node) -> Response<Full<Bytes>> {
-    let problems = if node.config.auth.enabled {
+    let problems = if may_require_credentials(node) {
         status::public_problems(node)
     } else {
         status::current_problems(node)
