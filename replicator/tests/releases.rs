@@ -50,7 +50,7 @@ async fn database_that_shares_no_protocol_number_gets_no_change_until_it_is_repl
     let follower = &cluster.nodes[(leader + 1) % 3];
     let Protocol { min, max } = PROTOCOL_VERSIONS;
 
-    for (applied, protocol) in [0, min - 1, max + 1].into_iter().enumerate() {
+    for (applied, protocol) in [0, min - 1, max + 2].into_iter().enumerate() {
         follower.model.protocol.store(protocol, Ordering::Relaxed);
         let change = Kind::Organization("{}".into());
         propose_internal(proposer, change).await.unwrap();

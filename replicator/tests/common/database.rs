@@ -81,7 +81,7 @@ pub struct DatabaseModel {
     pub requests: Arc<AtomicU64>,
     /// Changes when the database starts, or finds that it lacks points.
     pub syncing_round: Arc<AtomicU64>,
-    /// The only protocol number that it knows.
+    /// The highest protocol number that it knows. It knows the one before that too.
     pub protocol: Arc<AtomicU32>,
     pub(super) wal_end: watch::Sender<u64>,
     /// If set, the model also reports its gaps and lets anti-entropy close them.
@@ -500,7 +500,7 @@ impl DatabaseModel {
             lacks_only_files: !disk.is_syncing,
             syncing_round: self.syncing_round.load(Ordering::Relaxed),
             protocol: self.protocol.load(Ordering::Relaxed),
-            min_protocol: self.protocol.load(Ordering::Relaxed),
+            min_protocol: self.protocol.load(Ordering::Relaxed).saturating_sub(1),
             shared_through: Some(disk.last_position),
             version,
             purged_below: disk.points.purged_below,

@@ -194,7 +194,7 @@ fn setup_of_an_open_node_with_points_is_refused_until_its_owner_sets_the_key() {
         node.client().write("d", "m v=1 1");
 
         let refusal = set_up(node.client());
-        assert_eq!(refusal.status, 400);
+        assert_eq!(refusal.status, 422);
         let advised = format!("auth.enabled = {value}");
         assert!(refusal.text().contains(&advised), "{}", refusal.text());
         assert_eq!(anonymous_status(node.client()), 200);

@@ -131,6 +131,7 @@ fn influxdb_variables_override_single_keys_of_influxdb_conf() {
         .filter(|line| line.contains('=') && !line.starts_with("footer_cache_mb"))
         .collect();
     for line in [
+        "enabled = false",
         r#"jwt_secret = "[REDACTED]""#,
         "tls_enabled = true",
         r#"tls_cert_path = "both.pem""#,
@@ -138,7 +139,7 @@ fn influxdb_variables_override_single_keys_of_influxdb_conf() {
     ] {
         assert!(lines.contains(&line), "{line} is not in {output}");
     }
-    assert_eq!(lines.len(), 4, "{output}");
+    assert_eq!(lines.len(), 5, "{output}");
 }
 
 #[test]

@@ -14,7 +14,7 @@ const CHECK: [&str; 3] = ["config", "check", "--offline"];
 fn output_of_influxd_config_takes_effect_as_influxdb_conf() {
     let print = ["influxd", "config", "-config", "/dev/null"];
     let printed = tools::run(&mut Sandbox::new().command(&print));
-    let edited = printed.replace("[auth]\nenabled = false", "[auth]\nenabled = true");
+    let edited = printed.replace("# enabled is not set", "enabled = true");
     let sandbox = sandbox_with_conf(&edited, &[]);
     let node = sandbox.start();
     let reply = node.client().try_query("", "CREATE DATABASE d").unwrap();
@@ -38,13 +38,22 @@ fn native_file_after_influxd_config_flag_is_read_like_one_after_config_option() 
     for text in [
         "[auth]\nenabled = true\n[storage]\ndata_dir = 'mine'\n[logging]\nlevel = 'warn'",
         "\u{feff}[[udp]]\nenabled = true\n[[udp]]\nbatch_size = 7",
-        "[cluster]\nsecret = 'abc'",
+        "[cluster]\nnode_id = 7",
     ] {
         fs::write(sandbox.path().join("node.toml"), text).unwrap();
         let expected = tools::run(&mut sandbox.command(&["config", "show", "-c", "node.toml"]));
         let printed = tools::run(&mut sandbox.command(&print));
         assert!(printed.ends_with(&expected), "{text}: {printed}");
     }
+    // Unlike `config show`, it masks no secret.
+    fs::write(
+        sandbox.path().join("node.toml"),
+        "[cluster]\nsecret = 'abc'",
+    )
+    .unwrap();
+    let printed = tools::run(&mut sandbox.command(&print));
+    assert!(printed.contains("secret = \"abc\""), "{printed}");
+
     fs::write(sandbox.path().join("node.toml"), "[auth]\nenabeld = true").unwrap();
     assert_failure(&mut sandbox.command(&print), 2, "auth.enabeld: unknown key");
 }
@@ -137,14 +146,15 @@ fn unread_setting_that_would_protect_the_node_is_refused_by_name() {
 #[test]
 fn harmless_setting_without_effect_causes_a_warning() {
     let all_addresses = "HYPERBYTEDB__SERVER__BIND_ADDRESS=0.0.0.0";
+    let open = "HYPERBYTEDB__AUTH__ENABLED=false";
     let cases: [(&[&str], &str); 10] = [
         (&["HYPERBYTEDB_BIND_ADDRESS=127.0.0.1"], "has no effect"),
         (
-            &["HYPERBYTEDB_HTTP_BIND_ADDRESS=:8086", all_addresses],
+            &["HYPERBYTEDB_HTTP_BIND_ADDRESS=:8086", all_addresses, open],
             "has no effect",
         ),
         (
-            &["HYPERBYTEDB_BIND=[::]:8086", all_addresses],
+            &["HYPERBYTEDB_BIND=[::]:8086", all_addresses, open],
             "has no effect",
         ),
         (&["HYPERBYTEDB_SERVER_PORT=1"], "HYPERBYTEDB__SERVER__PORT"),
@@ -200,7 +210,10 @@ fn influxd_without_a_named_file_reads_the_one_in_influxdbs_usual_places_in_names
         echo "home first: $(auth influxd config)""#,
     );
 
-    let expected = "refused\nusual: enabled = true\nno file: enabled = false\nother command: enabled = false\n\
-                    in the place of 2.x: enabled = false\nbackup: 127.0.0.1:18087\nhome first: enabled = false";
+    let unset = "# enabled is not set";
+    let expected = &format!(
+        "refused\nusual: enabled = true\nno file: {unset}\nother command: {unset}\n\
+         in the place of 2.x: {unset}\nbackup: 127.0.0.1:18087\nhome first: {unset}"
+    );
     assert_output_matches(&output, expected);
 }

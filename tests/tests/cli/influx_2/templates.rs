@@ -471,7 +471,8 @@ fn backup_brings_the_dashboards_to_a_restored_node() {
         "influx apply -f plant.json --force yes; influx backup backups",
     );
 
-    let other = Sandbox::new();
+    // The set-up has secured the node of the backup.
+    let other = Sandbox::new().with("auth", "enabled", "false");
     let backups = sandbox.path().join("backups");
     let (is_restored, output) =
         other.run_with_config(&["restore", "--from", backups.to_str().unwrap()]);

@@ -31,13 +31,29 @@ const INFLUXDB_CONF: &str = r#"
 #[test]
 fn body_memory_limit_is_raised_when_max_body_size_is_large() {
     let converted = convert("[http]\nbind-address = \"\"\nmax-body-size = 50000000").unwrap();
-    let expected = "[server]\nmax_body_size_bytes = 50000000\nbody_memory_max_mb = 525";
+    let expected = "[server]\nmax_body_size_bytes = 50000000\nbody_memory_max_mb = 525\n[auth]\nenabled = false";
     let mut settings = converted.settings;
     settings["server"]
         .as_table_mut()
         .unwrap()
         .remove("bind_address");
     assert_eq!(settings, expected.parse::<Table>().unwrap());
+}
+
+#[test]
+fn authentication_is_always_stated_and_is_off_unless_influxdb_has_it_on() {
+    for (text, expected) in [
+        ("", false),
+        ("[http]\nauth-enabled = false", false),
+        ("[http]\nauth-enabled = true", true),
+    ] {
+        let settings = convert(text).unwrap().settings;
+        assert_eq!(
+            settings["auth"]["enabled"].as_bool(),
+            Some(expected),
+            "{text}"
+        );
+    }
 }
 
 #[test]
@@ -61,6 +77,7 @@ fn parses_values_like_influxdb() {
         let settings = converted.settings;
         let keys = settings
             .iter()
+            .filter(|(section, _)| *section != "auth")
             .flat_map(|(_, keys)| keys.as_table().unwrap());
         let keys = keys.filter(|(name, _)| *name != "bind_address");
         let keys: Vec<String> = keys
@@ -125,6 +142,8 @@ fn every_listener_is_converted_in_its_position() {
         "#;
     let converted = convert(listeners).unwrap();
     let expected = r#"
+            [auth]
+            enabled = false
             [server]
             bind_address = "::"
             [[udp]]
@@ -160,6 +179,8 @@ fn http_settings_are_converted_with_the_defaults_that_they_imply() {
             "X-Made.By" = "me"
         "#;
     let expected = r#"
+            [auth]
+            enabled = false
             [server]
             bind_address = "127.0.0.1"
             port = 8086
@@ -181,6 +202,8 @@ fn keys_are_converted_or_reported() {
     let converted = convert(INFLUXDB_CONF).unwrap();
     let settings: Table = converted.to_toml().unwrap().parse().unwrap();
     let expected = r#"
+            [auth]
+            enabled = false
             [storage]
             cache_max_memory_mb = 1024
             [server]
@@ -265,7 +288,7 @@ fn defaults_of_newer_influxdb_are_supported() {
         "#;
     let converted = convert(newer_defaults).unwrap();
     assert_eq!(converted.unsupported, [""; 0]);
-    let expected = "[server]\nbind_address = \"::\"";
+    let expected = "[server]\nbind_address = \"::\"\n[auth]\nenabled = false";
     assert_eq!(converted.settings, expected.parse::<Table>().unwrap());
 }
 
