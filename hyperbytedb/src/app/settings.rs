@@ -164,7 +164,6 @@ pub fn origin_policy(config: &Config) -> OriginPolicy {
         ports: std::iter::once(server.port)
             .chain(clickhouse_port)
             .collect(),
-        serves_other_machines: config.serves_other_machines(),
     }
 }
 

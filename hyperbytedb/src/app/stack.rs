@@ -82,6 +82,7 @@ where
             HttpOriginGuard {
                 engine: gate.engine.clone(),
                 authenticator: gate.authenticator.clone(),
+                serves_other_machines: config.serves_other_machines(),
             },
         ))
         .layer(RateLimitLayer::new(

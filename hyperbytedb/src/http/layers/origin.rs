@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use auth::Authenticator;
-use http_server::layers::{OriginError, OriginGuard};
+use http_server::layers::{OriginError, OriginGuard, Protection};
 use hyper::header::ORIGIN;
 use hyper::{Method, Request};
 use storage::{Engine, Schema};
@@ -17,6 +17,7 @@ use crate::http::route_table::{self, RouteAction};
 pub struct HttpOriginGuard {
     pub engine: Arc<Engine>,
     pub authenticator: Arc<Authenticator>,
+    pub serves_other_machines: bool,
 }
 
 /// Returns true if the request opens the console. Any site may link to the console, because its page holds no data.
@@ -34,9 +35,17 @@ impl OriginGuard<ResponseBody> for HttpOriginGuard {
         opens_console(request)
     }
 
-    fn requires_credentials(&self) -> bool {
-        // Credentials protect the node only once it has an admin. Until then, anybody can create one.
-        self.authenticator.is_enabled() && self.engine.with_schema(Schema::has_admin)
+    fn protection(&self) -> Protection {
+        // Credentials protect the node only once it has an admin. If it has points, only its machine may create one.
+        let is_enabled = self.authenticator.is_enabled();
+        if is_enabled && self.engine.with_schema(Schema::has_admin) {
+            Protection::Credentials
+        } else if !self.serves_other_machines || (is_enabled && self.engine.may_have_user_points())
+        {
+            Protection::OwnMachine
+        } else {
+            Protection::None
+        }
     }
 
     fn can_be_read_only<In>(&self, request: &Request<In>) -> bool {

@@ -10,7 +10,9 @@ use futures_util::future::Either;
 use hyper::{Request, Response};
 use tower::{Layer, Service};
 
-pub use self::policy::{CONSOLE_HEADER, OriginError, OriginPolicy, has_password_dialog};
+pub use self::policy::{
+    CONSOLE_HEADER, OriginError, OriginPolicy, Protection, has_password_dialog,
+};
 use self::policy::{OriginVerdict, may_come_from_browser};
 
 /// A request extension for browser requests whose page is hidden, or is not known to be trusted. Such a request must be
@@ -23,8 +25,8 @@ pub trait OriginGuard<Out>: Send + Sync + 'static {
     /// Returns true if a request needs no check, because it reveals nothing.
     fn is_exempt<In>(&self, request: &Request<In>) -> bool;
 
-    /// Returns true if credentials protect the server now.
-    fn requires_credentials(&self) -> bool;
+    /// What keeps strangers from the server's data now.
+    fn protection(&self) -> Protection;
 
     /// Returns true if a request changes nothing, or its handler refuses changes when it has [`UnknownPage`].
     fn can_be_read_only<In>(&self, request: &Request<In>) -> bool;
@@ -88,7 +90,7 @@ where
             return Either::Left(self.inner.call(request));
         }
 
-        let error = match policy.decide(&request, guard.requires_credentials()) {
+        let error = match policy.decide(&request, guard.protection()) {
             OriginVerdict::Allow => None,
             OriginVerdict::ReadOnly if guard.can_be_read_only(&request) => {
                 request.extensions_mut().insert(UnknownPage);

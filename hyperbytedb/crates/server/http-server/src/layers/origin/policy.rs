@@ -91,8 +91,15 @@ pub struct OriginPolicy {
     pub uses_tls: bool,
     /// The main port, and that of ClickHouse's interface.
     pub ports: Vec<u16>,
-    /// If false, other machines can reach the node only through a browser on its machine.
-    pub serves_other_machines: bool,
+}
+
+/// What keeps strangers from a server's data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Protection {
+    None,
+    /// Only clients on the server's machine get in, so other machines must not use a browser there.
+    OwnMachine,
+    Credentials,
 }
 
 /// The pages that are trusted without an entry, besides the node's own.
@@ -112,27 +119,16 @@ impl Trust {
 }
 
 impl OriginPolicy {
-    pub(super) fn decide<B>(
-        &self,
-        request: &Request<B>,
-        requires_credentials: bool,
-    ) -> OriginVerdict {
+    pub(super) fn decide<B>(&self, request: &Request<B>, protection: Protection) -> OriginVerdict {
         if self.allowed.allows_all() {
             return OriginVerdict::Allow;
         }
-        if !requires_credentials {
-            let trust = if self.serves_other_machines {
-                Trust::LocalNetwork
-            } else {
-                Trust::Loopback
-            };
-            return self.decide_by_page(request, trust);
-        }
 
-        let verdict = if self.allowed.is_empty() {
-            OriginVerdict::Allow
-        } else {
-            self.decide_by_page(request, Trust::LocalNetwork)
+        let verdict = match protection {
+            Protection::None => return self.decide_by_page(request, Trust::LocalNetwork),
+            Protection::OwnMachine => return self.decide_by_page(request, Trust::Loopback),
+            Protection::Credentials if self.allowed.is_empty() => OriginVerdict::Allow,
+            Protection::Credentials => self.decide_by_page(request, Trust::LocalNetwork),
         };
         if verdict == OriginVerdict::Allow && self.may_misuse_password(request) {
             return OriginVerdict::ReadOnly;
@@ -152,7 +148,8 @@ impl OriginPolicy {
 
         // Even a page of this node is no excuse for a GET, because the notes of dashboards can contain links.
         let Some(page) = header_text(headers, ORIGIN) else {
-            return may_lack_origin(request) && may_come_from_browser(headers);
+            let is_from_page = has_password_dialog(headers) || headers.contains_key(REFERER);
+            return may_lack_origin(request) && is_from_page;
         };
         let page = PageOrigin::parse(page);
         let is_trusted = match &page {

@@ -1,6 +1,7 @@
 use super::*;
 
-const BROWSER: &str = "user-agent: Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36";
+const BROWSER: &str =
+    "user-agent: Mozilla/5.0 (X11; Linux x86_64) AppleWebKit/537.36 (KHTML, like Gecko)";
 
 fn policy(allowed: &[&str]) -> OriginPolicy {
     let entries: Vec<String> = allowed.iter().map(ToString::to_string).collect();
@@ -8,13 +9,12 @@ fn policy(allowed: &[&str]) -> OriginPolicy {
         allowed: AllowedOrigins::parse(&entries).unwrap(),
         uses_tls: false,
         ports: vec![8086, 8123],
-        serves_other_machines: true,
     }
 }
 
 /// The verdict of a node without authentication.
 fn decide(policy: &OriginPolicy, head: &str) -> OriginVerdict {
-    policy.decide(&request(head), false)
+    policy.decide(&request(head), Protection::None)
 }
 
 /// Parses a request written as `METHOD host | name: value | …`.
@@ -190,7 +190,7 @@ fn malformed_origin_entries_are_rejected() {
 fn basic_credentials_allow_changes_only_to_programs_and_trusted_pages() {
     let verdict = |allowed: &[&str], head: &str, scheme: &str| {
         let request = request(&format!("{head} | authorization: {scheme} dTpw"));
-        policy(allowed).decide(&request, true)
+        policy(allowed).decide(&request, Protection::Credentials)
     };
 
     for head in [
@@ -211,6 +211,7 @@ fn basic_credentials_allow_changes_only_to_programs_and_trusted_pages() {
 
     for head in [
         "GET db.example:8086 | user-agent: curl/8.5.0",
+        "GET db.example:8086 | user-agent: Mozilla/5.0 | accept-language: en,* | connection: keep-alive",
         "GET db.example:8086 | sec-fetch-mode: cors | accept-language: * | connection: keep-alive",
         "POST db.example:8086 | browser",
         "POST db.example:8086 | origin: http://db.example:8086",
@@ -267,10 +268,8 @@ fn only_browsers_have_a_password_dialog() {
 
 #[test]
 fn open_node_on_loopback_trusts_no_page_of_another_machine() {
-    let policy = OriginPolicy {
-        serves_other_machines: false,
-        ..policy(&["http://pi.lan"])
-    };
+    let policy = policy(&["http://pi.lan"]);
+    let decide = |head: &str| policy.decide(&request(head), Protection::OwnMachine);
 
     for head in [
         "POST 127.0.0.1:8086 | origin: http://10.0.0.9",
@@ -280,7 +279,7 @@ fn open_node_on_loopback_trusts_no_page_of_another_machine() {
         "POST hotel:8086 | origin: http://hotel:8086 | x-forwarded-for: 10.0.0.2",
         "GET hotel.local:8123 | browser",
     ] {
-        let verdict = decide(&policy, head);
+        let verdict = decide(head);
         assert!(matches!(verdict, OriginVerdict::Reject(_)), "{head}");
     }
 
@@ -297,6 +296,6 @@ fn open_node_on_loopback_trusts_no_page_of_another_machine() {
         "POST 10.0.0.1:8086 | origin: http://10.0.0.1:8086",
         "POST db.example | origin: https://db.example",
     ] {
-        assert_eq!(decide(&policy, head), OriginVerdict::Allow, "{head}");
+        assert_eq!(decide(head), OriginVerdict::Allow, "{head}");
     }
 }
