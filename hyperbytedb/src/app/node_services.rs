@@ -101,6 +101,7 @@ impl NodeServices {
         let cluster = config.cluster.enabled.then(|| {
             let mut cluster = Cluster::new(engine.clone(), config.cluster.clone());
             cluster.is_open = settings::is_open(config);
+            cluster.requires_credentials = config.auth.enabled;
             Arc::new(cluster)
         });
         let statistics: Arc<Statistics> = Arc::default();

@@ -98,6 +98,7 @@ pub fn local_introduction(node: &Node) -> Introduction {
         election: election_state(node).into(),
         undeliverable: undeliverable_peers(node),
         refused_by: refusing_peers(node),
+        requires_credentials: state.requires_credentials,
     }
 }
 

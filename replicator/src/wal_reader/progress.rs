@@ -60,6 +60,7 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
     let acknowledged = queue.acknowledged.load(Ordering::Acquire);
     let mut runs_settled_ns = 0;
     let mut backlog_ms = 0;
+    let mut member_requires_credentials = false;
 
     let peer_progress = |(address, cursor): (String, PeerCursor)| {
         let state = node.replication.pipeline(&address);
@@ -73,6 +74,7 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
         {
             let peer = &heartbeat.introduction;
             runs_settled_ns = runs_settled_ns.max(peer.runs_settled_ns);
+            member_requires_credentials |= peer.requires_credentials;
             if heartbeat.received_at.elapsed() <= peer_timeout {
                 backlog_ms = backlog_ms.max(backlog::incoming_ms(node.address(), [peer]));
             }
@@ -147,6 +149,7 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
         runs_settled_ns,
         backlog_ms,
         readiness_lag,
+        member_requires_credentials,
     }
 }
 

@@ -365,7 +365,7 @@ pub fn spawn_in_cluster(
 }
 
 /// Tells the other members that this one requires credentials, so that none of them stays open for lack of the setting.
-/// The cluster refuses that until all members are upgraded, so this may take long.
+/// The cluster refuses that until all members are up and upgraded. Meanwhile, heartbeats tell the upgraded ones.
 pub async fn secure_cluster(cluster: Arc<Cluster>) {
     wait_until_current(&cluster).await;
 

@@ -68,6 +68,8 @@ pub struct Cluster {
     pub config: config::Cluster,
     /// The node serves other machines without credentials; see [`proto::peer_auth::PeerAuth::is_open`].
     pub is_open: bool,
+    /// The node has started with authentication.
+    pub requires_credentials: bool,
     pub replicator: ReplicatorClient<InterceptedService<Channel, SecretHeader>>,
     pub progress: watch::Sender<ReplicatorProgress>,
     /// The number of the current Follow stream. A newer stream ends the older one.
@@ -154,6 +156,7 @@ impl Cluster {
             engine,
             config,
             is_open: false,
+            requires_credentials: false,
             replicator,
             progress: watch::Sender::new(ReplicatorProgress::default()),
             follow_generation: watch::Sender::new(0),

@@ -60,6 +60,16 @@ async fn apply_update(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<
         }
     });
 
+    if update.member_requires_credentials && !engine.is_secured() {
+        let engine = engine.clone();
+        run_blocking(move || {
+            engine
+                .mark_secured()
+                .map_err(|error| storage_status(&error))
+        })
+        .await?;
+    }
+
     if !update.last_runs.is_empty() {
         let cluster = cluster.clone();
         run_blocking(move || {
