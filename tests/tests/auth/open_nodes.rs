@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use process_tests::{Sandbox, tools};
+use process_tests::{Cluster, Sandbox, tools};
 
 const REFUSAL: &str = "auth.enabled: is not set";
 const ADMIN: [&str; 2] = ["INFLUXDB_ADMIN_USER=root", "INFLUXDB_ADMIN_PASSWORD=pw"];
@@ -78,6 +78,17 @@ fn admin_variables_do_not_lock_out_the_clients_of_a_node_that_was_open() {
     sandbox.start().stop();
 
     expose(&mut sandbox, &ADMIN);
+
+    assert_eq!(verdict(&sandbox.run_until_exit().output), "refused");
+}
+
+#[test]
+fn admin_variables_of_a_new_member_do_not_lock_out_the_clients_of_its_cluster() {
+    let mut cluster = Cluster::new(2);
+    cluster.set("cluster", "secret", "\"what-both-share\"");
+    let sandbox = &mut cluster.nodes[0].sandbox;
+
+    expose(sandbox, &ADMIN);
 
     assert_eq!(verdict(&sandbox.run_until_exit().output), "refused");
 }

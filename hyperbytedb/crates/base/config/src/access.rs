@@ -38,6 +38,7 @@ struct AccessFacts {
     is_secured: bool,
     serves_other_machines: bool,
     replaces_influxdb: bool,
+    /// A member of a cluster is never new, because it may join members that serve clients without credentials.
     is_new: bool,
     has_admin_variables: bool,
 }
@@ -62,7 +63,7 @@ impl AccessFacts {
             is_secured,
             serves_other_machines: config.serves_other_machines(),
             replaces_influxdb: is_on(REPLACES_VARIABLE) || has_taken_over || will_take_over(),
-            is_new: !storage.has_catalog(),
+            is_new: !storage.has_catalog() && !config.cluster.enabled,
             has_admin_variables,
         }
     }
