@@ -78,8 +78,17 @@ pub fn convert(text: &str) -> Result<ConvertedConfig, String> {
         .map_err(|error| describe_toml_error(text, &error))?;
     let mut converted = convert_keys(&flatten(&table));
     add_default_bind_addresses(&mut converted);
-    add_default_authentication(&mut converted);
+    if is_of_influxdb_1(&table) {
+        add_default_authentication(&mut converted);
+    }
     Ok(converted)
+}
+
+/// InfluxDB 2.x always requires credentials. Its keys are outside of any section, where 1.x has hardly any.
+fn is_of_influxdb_1(file: &Table) -> bool {
+    let is_known = |key: &str| rules().any(|(section, name, _)| section.is_empty() && *name == key);
+    file.iter()
+        .all(|(key, value)| value.is_table() || value.is_array() || is_known(key))
 }
 
 /// Serves everybody if the file says nothing about authentication, because that is InfluxDB's default.

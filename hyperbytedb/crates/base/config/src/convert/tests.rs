@@ -57,6 +57,16 @@ fn authentication_is_always_stated_and_is_off_unless_influxdb_has_it_on() {
 }
 
 #[test]
+fn file_of_influxdb_2_does_not_turn_authentication_off() {
+    let has_key = |text: &str| convert(text).unwrap().settings.contains_key("auth");
+
+    assert!(!has_key("bolt-path = \"/var/lib/influxdb/influxd.bolt\""));
+    assert!(has_key(
+        "reporting-disabled = true\nbind-address = \"127.0.0.1:8088\"\n[[udp]]"
+    ));
+}
+
+#[test]
 fn flush_interval_is_converted_unless_it_is_the_default() {
     let flush_keys = |duration: &str| {
         let text = format!("[data]\ncache-snapshot-write-cold-duration = {duration:?}");
@@ -122,8 +132,8 @@ fn parses_values_like_influxdb() {
         "interval = \"30m\""
     );
     assert_eq!(
-        convert_one("HTTP", "Auth-Enabled", "true"),
-        "enabled = true"
+        convert("[HTTP]\nAuth-Enabled = true").unwrap().settings["auth"]["enabled"],
+        Value::Boolean(true)
     );
 }
 
@@ -161,7 +171,7 @@ fn every_listener_is_converted_in_its_position() {
         converted.to_toml().unwrap().parse::<Table>(),
         expected.parse()
     );
-    assert_eq!(converted.added.len(), 2);
+    assert_eq!(converted.added.len(), 3);
     assert!(converted.added[0].starts_with("bind-address of [http] is not set"));
     assert_eq!(converted.unsupported, [""; 0]);
 }
