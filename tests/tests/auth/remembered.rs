@@ -5,6 +5,7 @@ use std::path::Path;
 
 use process_tests::client::url_encode;
 use process_tests::cluster::RECOVERY_TIMEOUT;
+use process_tests::manual::{IsolatedShell, WAIT_UNTIL_READY, assert_output_matches};
 use process_tests::{Client, Cluster, Node, Reply, Sandbox, advice, tools, wait};
 
 const CREATE_ROOT: &str = "CREATE USER root WITH PASSWORD 'pw' WITH ALL PRIVILEGES";
@@ -103,6 +104,18 @@ fn backup_closes_a_new_node_and_an_older_backup_does_not_open_the_secured_one() 
 }
 
 #[test]
+fn restored_node_stays_closed_if_it_loses_its_catalog_before_its_first_start() {
+    let new = Sandbox::new();
+    restore(&new, &secured_sandbox().path().join("secured"));
+
+    fs::remove_dir_all(new.path().join("meta")).unwrap();
+    let (has_succeeded, output) = new.run_with_config(&["recover", "--from", "files"]);
+
+    assert!(has_succeeded, "{output}");
+    assert_eq!(status_after_a_start(&new), 403);
+}
+
+#[test]
 fn merge_from_a_secured_backup_leaves_a_running_node_open() {
     let secured = secured_sandbox();
     let sandbox = Sandbox::new();
@@ -147,6 +160,29 @@ fn node_with_only_its_data_files_left_stays_closed_and_takes_its_first_admin_onl
         &[("Authorization", "Token admin:own")],
     );
     assert!(reply.text().contains("values"), "{}", reply.text());
+}
+
+#[test]
+fn page_of_another_machine_cannot_create_the_first_admin_through_a_local_browser_in_namespace() {
+    let script = format!(
+        r#"export HYPERBYTEDB__SERVER__BIND_ADDRESS=0.0.0.0
+        HYPERBYTEDB__AUTH__ENABLED=false hyperbytedb serve >node.log 2>&1 &
+        {WAIT_UNTIL_READY}
+        hyperbytedb influx -execute 'CREATE DATABASE d'
+        hyperbytedb influx -database d -execute 'INSERT m v=1'
+        kill $! && wait $!
+
+        HYPERBYTEDB__AUTH__ENABLED=true hyperbytedb serve >node.log 2>&1 &
+        {WAIT_UNTIL_READY}
+        for page in 10.0.0.9 localhost; do
+            curl -so /dev/null -w "$page %{{http_code}}\n" -H "Origin: http://$page:8000" \
+                --data-urlencode "q={CREATE_ROOT}" 127.0.0.1:8086/query
+        done"#
+    );
+
+    let output = IsolatedShell::create().run(&script);
+
+    assert_output_matches(&output, "10.0.0.9 403\nlocalhost 200");
 }
 
 #[test]
@@ -253,4 +289,21 @@ fn member_without_the_setting_follows_the_others_even_after_a_wipe_unless_it_say
     cluster.nodes[1].wipe();
     cluster.nodes[1].start();
     wait_until_closed(&cluster);
+}
+
+#[test]
+fn member_without_the_setting_closes_while_another_member_is_down() {
+    let mut cluster = Cluster::new(3);
+    cluster.set("cluster", "secret", "\"what-all-three-share\"");
+    let mut cluster = cluster.start_all();
+    cluster.change_schema(0, "", CREATE_ROOT);
+
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    cluster.nodes[0].sandbox.set("auth", "enabled", "true");
+    cluster.nodes[0].start();
+    cluster.nodes[1].start();
+
+    wait::until("the second member closes", RECOVERY_TIMEOUT, || {
+        (anonymous_status(cluster.client(1)) == 401).then_some(())
+    });
 }

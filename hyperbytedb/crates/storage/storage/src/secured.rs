@@ -44,7 +44,7 @@ impl Secured {
     }
 }
 
-pub(crate) fn create_marker(directory: &Path) -> Result<()> {
+fn create_marker(directory: &Path) -> Result<()> {
     secured_marker::create(directory).map_err(|error| {
         let path = directory.join(secured_marker::FILE_NAME);
         StorageError::io("cannot create file", path, error)

@@ -19,7 +19,7 @@ use crate::files::{LocalStore, encode_name, parse_file_id};
 use crate::ids::{CatalogId, WalId};
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
-use crate::secured::create_marker;
+use crate::secured::Secured;
 use crate::wal::Wal;
 
 /// The number of bytes that are written at once.
@@ -188,7 +188,7 @@ pub(super) fn create_catalog(config: &EngineConfig, manifest: &Manifest) -> Resu
     }
     catalog.upgrade(0)?;
     if manifest.is_secured {
-        create_marker(&config.meta_dir)?;
+        Secured::load(config)?.set()?;
     }
     Ok(catalog)
 }
