@@ -40,7 +40,8 @@ export function FirstAdmin(): JSX.Element {
     <Page title="Create the first admin">
       <section class="first-admin">
         <p class="lead">
-          Authentication is on, and this node has no admin yet. Until it has one, anybody who reaches it can create one.
+          Authentication is on, and this node has no admin yet. Anybody who reaches it can create one, unless the node
+          has points. It then accepts only a user of its own machine.
         </p>
         <AdminForm action="Create admin and sign in" onDone={(admin) => enter(admin, false)} />
       </section>

@@ -15,7 +15,7 @@ mod proxies;
 mod readme;
 mod repairs;
 
-use process_tests::manual::{CodeBlock, IsolatedShell, duckdb, page_blocks};
+use process_tests::manual::{CodeBlock, IsolatedShell, assert_output_matches, duckdb, page_blocks};
 use process_tests::node::find_files;
 
 /// The least number of blocks that are marked `sh run`. Lower it only when you remove such a block on purpose.
@@ -63,4 +63,18 @@ fn runnable_blocks_of_all_pages_work_in_namespace() {
         shell.add_program("duckdb", &duckdb);
         shell.run_blocks(&blocks, IsolatedShell::run_with_node);
     }
+}
+
+/// The set-up turns authentication on, so it cannot share a node with the other blocks of its page.
+#[test]
+fn set_up_as_in_influxdb_2_works_on_a_new_node_in_namespace() {
+    let blocks = page_blocks("docs/reference/command-line.md");
+    let text_of = |tags: &str| {
+        let block = blocks.iter().find(|block| block.is_tagged(tags));
+        &block.unwrap().text
+    };
+
+    let output = IsolatedShell::create().run_with_node(text_of("sh set-up"));
+
+    assert_output_matches(&output, text_of("text set-up"));
 }

@@ -20,7 +20,8 @@ use crate::http::common::response::{HttpResponse, ResponseBody, json, no_content
 
 /// A cluster node without an admin may only be behind its cluster, or about to create one.
 const NO_KNOWN_ADMIN_WARNING: &str = "no admin exists on this node yet. Unless its cluster has one or is creating \
-    one, anybody can become one: create the first with CREATE USER … WITH ALL PRIVILEGES";
+    one, anybody can become one, or only a user of this machine if the node has points: create the first with \
+    CREATE USER … WITH ALL PRIVILEGES";
 
 /// Ends a message from which names or paths have been left out.
 const DETAILS_ADVICE: &str = " (log in as an administrator to see the details)";

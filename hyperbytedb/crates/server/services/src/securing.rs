@@ -54,10 +54,11 @@ impl Securing {
     pub fn refusal(&self, own_points: OwnPoints) -> Option<SecuringRefusal> {
         if !self.changes_access() {
             None
+        } else if self.changes.is_clustered() && !self.has_peer_proof {
+            // This comes first, because a member without a secret does not start with `auth.enabled = true`.
+            Some(SecuringRefusal::NoPeerProof)
         } else if self.has_points(own_points) {
             Some(SecuringRefusal::HasOwnPoints)
-        } else if self.changes.is_clustered() && !self.has_peer_proof {
-            Some(SecuringRefusal::NoPeerProof)
         } else {
             None
         }
