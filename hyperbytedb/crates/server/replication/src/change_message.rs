@@ -18,7 +18,7 @@ pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, Replica
 }
 
 fn encode_kind(change: &SchemaChange) -> Result<Kind, ReplicationError> {
-    let kind = match change.clone() {
+    Ok(match change.clone() {
         SchemaChange::Migration(_)
         | SchemaChange::Organization(_)
         | SchemaChange::Task { .. }
@@ -107,9 +107,7 @@ fn encode_kind(change: &SchemaChange) -> Result<Kind, ReplicationError> {
             policy,
             name,
         } => encode_drop_subscription(database, policy, name),
-    };
-
-    Ok(kind)
+    })
 }
 
 fn encode_drop_subscription(database: String, policy: String, name: String) -> Kind {

@@ -10,7 +10,7 @@ use points::TimeSpan;
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::applied::{AppliedResult, ChangeRejection, LastApplied};
-use crate::catalog::change::SchemaChange;
+use crate::catalog::change::SchemaChange::{self, *};
 use crate::catalog::database::PolicyChange;
 use crate::catalog::migration::{ChangeAuthor, MigrationStep};
 use crate::catalog::part::CorrectionChange;
@@ -60,8 +60,6 @@ fn create_database(
 }
 
 fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaChange) -> Result<()> {
-    use SchemaChange::*;
-
     match change {
         Migration(step) => migration::apply_step(state, context, step),
         Organization(change) => organization::change_organization(state, context, change),
