@@ -268,7 +268,7 @@ fn operator_neither_loses_nor_revives_points() {
 /// In this run, the better node cannot take over until the leader has recorded its new address.
 #[test]
 fn leader_changes_members_between_handovers_that_fail() {
-    let run = run_logged("single_operator_run", 66);
+    let run = run_logged("single_operator_run", 102);
 
     run.assert_logged(&["changing the members after a handover that has failed step=SetAddress"]);
 }
@@ -302,7 +302,7 @@ fn changes_that_meet_a_handover_succeed_in_clusters_of_two_to_five() {
 /// In this run, a node wins the election while the old leader still waits for the answer to its second request.
 #[test]
 fn handover_that_waits_for_an_answer_ends_when_another_node_leads() {
-    let run = run_logged("single_handover_run", 14);
+    let run = run_logged("single_handover_run", 2);
 
     run.assert_logged(&[
         "asking a peer to stand for election",
@@ -313,7 +313,7 @@ fn handover_that_waits_for_an_answer_ends_when_another_node_leads() {
 /// In this run, the first candidate is defeated, and the old leader wins shortly before its next attempt is due.
 #[test]
 fn leader_that_has_just_won_again_asks_no_candidate_before_it_can_vote() {
-    let run = run_logged("single_handover_run", 180);
+    let run = run_logged("single_handover_run", 110);
 
     run.assert_logged(&["waiting for the lease of this node's own election"]);
 }

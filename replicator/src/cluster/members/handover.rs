@@ -113,6 +113,11 @@ fn has_other_leader(view: &RaftView) -> bool {
 /// A leader refuses every vote during the lease that begins with its election. A candidate that it asked in that time
 /// would depose it without winning. So it goes on leading until then, as long as it can.
 async fn wait_until_leader_can_vote(node: &Node, raft: &Raft) {
+    // A deposed leader must not wait for Raft here. It has no guard now, so it could stand and defeat its own candidate.
+    if !node.raft.view.borrow().is_leader {
+        return;
+    }
+
     let election = raft.with_raft_state(|state| (state.server_state, state.vote_last_modified()));
     let Ok(Ok((ServerState::Leader, Some(elected_at)))) = timeout(MAX_HOLD, election).await else {
         return;
