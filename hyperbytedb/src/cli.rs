@@ -5,6 +5,7 @@ mod aliases;
 mod config_source;
 mod defaults;
 mod help;
+mod same_node;
 mod serve;
 
 use std::path::{Path, PathBuf};
@@ -136,6 +137,10 @@ fn parse() -> Result<Arguments, CommandError> {
     let matches = matches.unwrap_or_else(|error| exit_with(&redact_secrets(error)));
     check_restore_target(&matches).unwrap_or_else(|error| error.exit());
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    if let (Some(url), Some(file)) = (defaults::node_from_environment(&matches), &arguments.config)
+    {
+        same_node::check(url, file).unwrap_or_else(|error| error.exit());
+    }
     let defaults = defaults::find(&matches, arguments.config.as_deref())?;
     if defaults.is_empty() {
         return Ok(arguments);

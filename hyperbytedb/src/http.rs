@@ -17,6 +17,7 @@ mod dispatch;
 mod flux;
 mod iceberg_catalog;
 mod layers;
+mod refused_changes;
 mod replicate;
 pub mod route_table;
 mod service;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use auth::Authenticator;
+use change_log::Actor;
 use config::Config;
 use daemon::worker::Workers;
 use http_server::layers::AuthorizeLayer;
 use iceberg_node::{ExportStatus, ExportWorker, IcebergCatalog};
-use migration_node::MigrationService;
 use mirror::MirrorStatus;
 use query::read::DirectReader;
 use query::schema::EngineSchema;
@@ -61,11 +61,14 @@ fn build_authenticator(config: &Config, components: &SharedComponents) -> Authen
         components.engine.clone(),
         settings::auth(config),
         move |rehashed| {
-            let result = schema_changer.apply(&SchemaChange::SetPassword {
-                name: rehashed.name,
-                hash: rehashed.new_hash,
-                expected_hash: Some(rehashed.old_hash),
-            });
+            let result = schema_changer.apply(
+                &SchemaChange::SetPassword {
+                    name: rehashed.name,
+                    hash: rehashed.new_hash,
+                    expected_hash: Some(rehashed.old_hash),
+                },
+                &Actor::Node,
+            );
             if let Err(error) = result {
                 // The old hash stays valid, and the next login after a restart tries again.
                 tracing::info!(%error, "cannot upgrade a password hash; keeping the old one");
@@ -252,12 +255,6 @@ impl NodeServices {
             continuous_queries: components.continuous_queries.clone(),
             compactions: CompactionQueue::default(),
             backups: ActiveBackups::default(),
-            migration: MigrationService::new(
-                components.engine.clone(),
-                components.cluster.clone(),
-                components.schema_changer(),
-                self.securing(config),
-            ),
             panicked_workers: workers.panicked(),
             mirror,
             iceberg_export,

@@ -1,17 +1,15 @@
 //! Completes the connection options of a command from the file of `--config`, the stored login and the terminal. The
 //! values become the defaults of a second parse, so that no command has to know where they come from.
 
-use std::io::{self, IsTerminal};
 use std::path::Path;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
 use client::login::{self, InvalidLoginError};
-use client::output::{CommandError, warn};
+use client::output::CommandError;
 use client::server_url::DEFAULT_URL;
 use commands::health::local_endpoint;
 use commands::password::ask_for_password;
-use observability::secrets::redact_url;
 use url::Url;
 
 /// The id of an option, and its default.
@@ -65,16 +63,6 @@ pub(super) fn find(
         defaults.push(("is_node_named", true.to_string()));
     }
 
-    if config.is_some()
-        && io::stderr().is_terminal()
-        && let Some(url) = node_from_environment(matches)
-    {
-        warn(&format!(
-            "note: using the node {}, because HYPERBYTEDB_URL takes precedence over --config",
-            redact_url(url.as_str())
-        ));
-    }
-
     for (user, password, file, prompt) in LOGINS {
         // Without a terminal, the server's refusal names the other ways to pass a password.
         if source(matches, user) == Some(ValueSource::CommandLine)
@@ -122,7 +110,7 @@ fn ignores_url(matches: &ArgMatches) -> bool {
 }
 
 /// The URL in `HYPERBYTEDB_URL`, if it decides which node the command acts on.
-fn node_from_environment(matches: &ArgMatches) -> Option<&Url> {
+pub(super) fn node_from_environment(matches: &ArgMatches) -> Option<&Url> {
     match matches.subcommand() {
         // These contact no node.
         Some(("restore", restore)) if !commands::restore::contacts_node(restore) => None,

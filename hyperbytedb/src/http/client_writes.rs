@@ -19,11 +19,9 @@ use services::monitor::metrics::WriteRefusal;
 use storage::Engine;
 
 use self::challenges::OpenChallenges;
-use super::common::request::{HttpRequest, RequestParameters};
+use super::common::request::{FORWARDED_FOR, HttpRequest, RequestParameters, last_address};
 use super::common::response::HttpResponse;
 use super::route_table::{Route, RouteAction};
-
-const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// An extension of the response to a refused request whose credentials were accepted.
 #[derive(Debug, Clone)]
@@ -70,10 +68,6 @@ impl<'a> SenderHeaders<'a> {
         }
         found
     }
-}
-
-fn last_address(list: &HeaderValue) -> Option<IpAddr> {
-    list.to_str().ok()?.rsplit(',').next()?.trim().parse().ok()
 }
 
 /// What a request says of its sender before it is authenticated.

@@ -45,6 +45,7 @@ use super::common::request::{Admission, HttpRequest};
 use super::common::response::{HttpResponse, json, no_content};
 use super::common::retry::RetryAfterMiss;
 use super::common::version::VersionRule;
+use super::refused_changes::FailedRequest;
 use super::route_table::{self, Route, RouteAction};
 use super::v1::{ping, policies_as_buckets, query, remote_read, remote_write, write};
 use super::v2::{delete, management};
@@ -74,7 +75,6 @@ pub struct RouteBackends {
     pub backups: ActiveBackups,
     pub precautions: Precautions,
     pub takeover: TakeoverNotice,
-    pub migration: MigrationService,
     /// The background workers that panicked.
     pub panicked_workers: PanickedWorkers,
     pub mirror: MirrorStatus,
@@ -242,7 +242,16 @@ impl RouteBackends {
             ping::options()
         } else {
             let response = self.dispatch_with_retry(route, request, unknown_page).await;
-            response.unwrap_or_else(|error| error.to_response(format))
+            response.unwrap_or_else(|error| {
+                let failed = FailedRequest {
+                    method: &request.method,
+                    path: request.uri.path(),
+                    parameters: &request.parameters,
+                    actor: request.actor(),
+                };
+                failed.log_if_refused(&error, &self.engine);
+                error.to_response(format)
+            })
         };
         request.client.mark(&mut response);
         self.client_writes
@@ -302,15 +311,14 @@ impl RouteBackends {
     async fn migrate(&self, request: &mut HttpRequest) -> Result<HttpResponse, HttpError> {
         let writes = self.write.unguarded();
         let cluster = self.cluster.as_deref();
-        migration::handle(
-            &self.migration,
-            &self.reads,
-            writes,
-            &self.engine,
-            cluster,
-            request,
-        )
-        .await
+        let service = MigrationService::new(
+            self.engine.clone(),
+            self.cluster.clone(),
+            self.management.changes.clone(),
+            self.management.securing.clone(),
+            request.actor(),
+        );
+        migration::handle(service, &self.reads, writes, &self.engine, cluster, request).await
     }
 
     async fn merge(&self, request: &mut HttpRequest) -> Result<HttpResponse, HttpError> {

@@ -1,8 +1,10 @@
 //! `POST /api/v3/write_lp`, the write route of InfluxDB 3.
 
 use auth::{AuthError, Identity};
+use change_log::Actor;
 use http_server::layers::Authorize;
 use hyper::HeaderMap;
+use influxql::ast::{CreateDatabase, Statement};
 use points::line_protocol::{LineError, Precision};
 use query::error::QueryError;
 use replication::ConsistencyLevel;
@@ -150,7 +152,7 @@ pub async fn write(
     let RequestTarget { database, policy } = parameters.target;
 
     if parameters.creates_database {
-        create_database(queries, request.identity.clone(), database.clone()).await?;
+        create_database(queries, request.actor(), database.clone()).await?;
     }
 
     let write = service.oneshot(WriteRequest {
@@ -188,11 +190,13 @@ pub async fn write(
 
 async fn create_database(
     queries: &QueryService,
-    identity: Identity,
+    actor: Actor,
     name: String,
 ) -> Result<(), HttpError> {
     let context = format!("cannot create the database {name:?}");
-    let task = queries.run_blocking(move |service| service.create_database(name, &identity));
+    let statement = Statement::CreateDatabase(CreateDatabase { name, policy: None });
+    let task = queries
+        .run_blocking(move |service| service.execute_change(&statement, &actor, String::new()));
     task.await.map_err(|error| match error {
         QueryError::Invalid(reason) | QueryError::Conflict(_, reason) => {
             HttpError::Parameter(format!("{context}: {reason}"))

@@ -197,12 +197,12 @@ fn delete_removes_only_matching_points() {
         (count(&node, "long.m"), count(&node, "long.other")),
         (7, 10)
     );
-    // If the bucket names no retention policy, the delete applies to all policies, like `DELETE`.
+    // If the bucket names no retention policy, the delete applies to the default one.
     assert_eq!(
         delete(&node, "db", MIN_TIME, MAX_TIME, "_measurement='m'").status,
         200
     );
-    assert_eq!((count(&node, "long.m"), count(&node, "autogen.m")), (0, 0));
+    assert_eq!((count(&node, "long.m"), count(&node, "autogen.m")), (7, 0));
     assert_eq!(count(&node, "autogen.other"), 20);
     assert_eq!(
         delete(
@@ -310,7 +310,7 @@ fn delete_with_malformed_input_removes_nothing() {
         (
             MIN_TIME,
             "v=1",
-            "delete - database: \"db\", retention policy: \"\", start: ",
+            "delete - database: \"db\", retention policy: \"autogen\", start: ",
         ),
     ] {
         let reply = delete(&node, "db", start, MAX_TIME, predicate);

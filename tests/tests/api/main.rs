@@ -24,6 +24,7 @@ mod kill_query;
 mod limits;
 mod many_series;
 mod meters;
+mod narrow_deletes;
 mod overlapping_sources;
 mod page_skipping;
 mod patterns;

@@ -3,6 +3,7 @@
 mod agents;
 mod buckets;
 mod challenges;
+mod changes;
 mod cluster;
 mod console_access;
 mod deletes;

@@ -5,6 +5,8 @@ use std::process::Command;
 
 use process_tests::{Sandbox, tools};
 
+use super::influx::assert_failure;
+
 #[test]
 fn points_are_stored_by_the_write_and_demo_commands() {
     let sandbox = Sandbox::new();
@@ -318,33 +320,45 @@ fn version_json_includes_commit_and_formats() {
 }
 
 #[test]
-fn url_variable_beats_the_configuration_and_only_a_terminal_is_told() {
-    tools::find_program("script", "bsdutils");
-    let sandbox = Sandbox::new();
-    let node = sandbox.start();
-    let query = format!(
-        "HYPERBYTEDB_URL=http://u:hunter2@{} {} query --config {} 'SHOW DATABASES' 2>&1",
-        node.address(),
-        process_tests::binary::hyperbytedb().display(),
-        sandbox.write_config().display()
-    );
-    let on_terminal = |shell: &str| {
-        tools::run(&mut sandbox.command_for(
-            "script".as_ref(),
-            &["--quiet", "--command", shell, "/dev/null"],
-        ))
+fn url_variable_that_names_another_node_than_the_configuration_fails_until_the_url_is_given() {
+    let (sandbox, other_sandbox) = (Sandbox::new(), Sandbox::new());
+    let (node, other) = (sandbox.start(), other_sandbox.start());
+    other.client().run("CREATE DATABASE d");
+    let file = sandbox.path().join("own.toml");
+    std::fs::write(&file, format!("[server]\nport = {}", node.port())).unwrap();
+    let drop_database = |url: &str, file: &std::path::Path| {
+        let mut command = sandbox.command(&["query", "DROP DATABASE d", "--config"]);
+        command.arg(file).env("HYPERBYTEDB_URL", url);
+        command
     };
 
-    let printed = on_terminal(&query);
-    assert!(printed.contains(node.address()), "{printed}");
-    assert!(printed.contains("precedence over --config"), "{printed}");
-    assert!(!printed.contains("hunter2"), "{printed}");
+    let other_url = format!("http://u:hunter2@{}", other.address());
+    for file in [&file, &sandbox.path().join("misspelt.toml")] {
+        let message = assert_failure(&mut drop_database(&other_url, file), 2, "with --url");
+        assert!(!message.contains("hunter2"), "{message}");
+    }
+    tools::run(&mut drop_database(
+        &format!("localhost:{}", node.port()),
+        &file,
+    ));
+    assert_eq!(
+        other
+            .client()
+            .rows("", "SHOW DATABASES")
+            .concat()
+            .last()
+            .unwrap(),
+        "d"
+    );
 
-    let with_option = on_terminal(&format!("{query} --url {}", node.url()));
-    assert!(!with_option.contains("note"), "{with_option}");
-
-    let piped = tools::run(&mut sandbox.command_for("sh".as_ref(), &["-c", &query]));
-    assert!(!piped.contains("note"), "{piped}");
+    tools::run(drop_database(&other_url, &file).args(["--url", other.url()]));
+    assert!(
+        !other
+            .client()
+            .rows("", "SHOW DATABASES")
+            .concat()
+            .contains(&"d".into())
+    );
 }
 
 #[test]

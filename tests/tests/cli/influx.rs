@@ -447,3 +447,47 @@ fn import_runs_statements_without_a_ddl_line_and_still_writes_points() {
     assert_failure(&mut import("CREATE DATABSE e\n"), 3, "line 1");
     assert_failure(&mut import("# DML\nDROP DATABASE d\n"), 3, "rejected");
 }
+
+#[test]
+fn script_with_a_delete_runs_no_line_unless_all_lines_parse() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m,host=a v=1 1\nm,host=b v=2 2");
+    let execute = |script| influx(&sandbox, &node, &["-database", "d", "-execute", script]);
+
+    let mut split = execute("INSERT m,host=c v=3 3\nDELETE FROM m\nWHERE host = 'a'");
+    assert_failure(&mut split, 1, "Put each statement on one line");
+    assert_eq!(node.client().rows("d", "SELECT v FROM m"), [[1, 1], [2, 2]]);
+
+    tools::run(&mut execute(
+        "DELETE FROM m WHERE host = 'a'\nexit\nno statement",
+    ));
+    assert_eq!(node.client().rows("d", "SELECT v FROM m"), [[2, 2]]);
+}
+
+#[test]
+fn url_variable_names_the_node_of_both_clients_unless_a_flag_does() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let with_variable = |url: &str, arguments: &[&str]| {
+        let mut command = sandbox.command_for(&link(&sandbox, "influx"), arguments);
+        command.env("HYPERBYTEDB_URL", url);
+        command
+    };
+
+    tools::run(&mut with_variable(
+        node.url(),
+        &["-execute", "CREATE DATABASE d"],
+    ));
+    let listed = tools::run(&mut with_variable(node.url(), &["bucket", "list"]));
+    assert!(listed.contains("d/autogen"), "{listed}");
+
+    let statement = ["-execute", "SHOW DATABASES"];
+    assert_failure(
+        &mut with_variable("http://", &statement),
+        1,
+        "HYPERBYTEDB_URL",
+    );
+    tools::run(influx(&sandbox, &node, &statement).env("HYPERBYTEDB_URL", "http://"));
+}

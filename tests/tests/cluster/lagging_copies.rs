@@ -295,6 +295,12 @@ fn consecutive_copies_share_one_wait_and_its_warning_until_another_statement() {
         started.elapsed() >= 2 * WAIT,
         "the last copy has not waited"
     );
+
+    let client = cluster.client(leader);
+    let before = results(client, COUNT);
+    let after_copy = results(client, &format!("{COPY}; {COUNT}; DROP DATABASE d"));
+    assert_mentions(&after_copy[2]["error"].to_string(), "nothing was removed");
+    assert_eq!(results(client, COUNT), before);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! `/api/v1/backup` and `/api/v1/export`: download the stored data, either as files or as line protocol.
 
 mod iceberg_source;
+mod logging;
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -96,7 +97,12 @@ impl ActiveBackups {
                     Some(cluster) => cluster.staleness(Duration::ZERO).await,
                     None => None,
                 };
-                self.begin(engine.clone(), id, database, warning).await
+                let is_repeated = self.by_id.lock().contains_key(id);
+                let response = self.begin(engine.clone(), id, database, warning).await;
+                if !is_repeated {
+                    logging::log_backup(request, &response, engine);
+                }
+                response
             }
             Method::DELETE => {
                 let removed = self.by_id.lock().remove(id);
@@ -232,7 +238,11 @@ pub async fn export(
 ) -> Result<HttpResponse, HttpError> {
     let mut response = match request.parameters.get("format") {
         Some("wait") => wait_for_earlier_writes(cluster).await,
-        _ => export_selection(reads, engine, request).await?,
+        _ => {
+            let response = export_selection(reads, engine, request).await;
+            logging::log_export(request, &response, engine);
+            response?
+        }
     };
 
     let headers = response.headers_mut();

@@ -2,17 +2,19 @@
 //!
 //! `storage::correction` explains why a step loses no client's write.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use auth::Identity;
+use change_log::{Actor, ChangeLine};
 use correction_protocol::{MAX_STEP_BYTES, Step, StepAction, StepReport};
 use http_server::layers::Authorize;
 use hyper::{Method, StatusCode};
+use influxql::quote_ident;
 use replication::{Cluster, SchemaChanger};
 use serde_json::json;
 use services::write::{WriteDestination, WriteService};
 use storage::correction::{StepEffect, StepTarget};
-use storage::{Engine, Reservation};
+use storage::{CorrectionChange, Engine, Reservation, SchemaChange};
 use tokio::runtime::Handle;
 
 use super::backup::{check_exists, storage_error};
@@ -45,7 +47,7 @@ pub async fn handle(
         engine: engine.clone(),
         changer: changer.pinned(std::slice::from_ref(&target.database)),
         writes: writes.unguarded().clone(),
-        identity: request.identity.clone(),
+        actor: request.actor(),
         runtime: Handle::current(),
         target,
         flushes,
@@ -125,7 +127,7 @@ struct StepRunner {
     engine: Arc<Engine>,
     changer: SchemaChanger,
     writes: WriteService,
-    identity: Identity,
+    actor: Actor,
     runtime: Handle,
     target: StepTarget,
     /// An S3 mirror receives tombstones but no WAL. So the new values of a move must be in files before its old ones go.
@@ -148,9 +150,49 @@ impl StepRunner {
 
         let planned = reservation.plan_step(step, action).map_err(storage_error)?;
         if let Some(effect) = planned.effect {
-            self.commit(&reservation, effect)?;
+            let what = self.describe(&effect);
+            let line = self
+                .engine
+                .with_schema(|schema| ChangeLine::new(&what, &self.actor, schema));
+            let committed = self.commit(&reservation, effect);
+            line.write(&committed);
+            committed?;
         }
         Ok(planned.report)
+    }
+
+    /// The text of a step in the log of changes.
+    fn describe(&self, effect: &StepEffect) -> String {
+        let (verb, measurements): (&str, BTreeSet<&String>) = match effect {
+            StepEffect::Write(batch) => (
+                "write",
+                batch
+                    .tables
+                    .iter()
+                    .map(|table| &table.measurement)
+                    .collect(),
+            ),
+            StepEffect::Remove(SchemaChange::Correction(CorrectionChange::Remove(removal))) => (
+                "remove",
+                removal
+                    .tables
+                    .iter()
+                    .map(|table| &table.measurement)
+                    .collect(),
+            ),
+            StepEffect::Remove(_) => ("remove", BTreeSet::new()),
+        };
+
+        let measurements: Vec<_> = measurements
+            .into_iter()
+            .map(|name| quote_ident(name))
+            .collect();
+        format!(
+            "CORRECT {}.{}: {verb} values of {}",
+            quote_ident(&self.target.database.name),
+            quote_ident(&self.target.policy),
+            measurements.join(", ")
+        )
     }
 
     /// Does everything that must not wait within the reservation.
@@ -178,7 +220,7 @@ impl StepRunner {
         match (effect, self.changer.cluster()) {
             (StepEffect::Write(batch), _) => {
                 let destination = WriteDestination::reserved(reservation);
-                let identity = self.identity.clone();
+                let identity = self.actor.identity().clone();
                 let import = self.writes.import(identity, destination, batch, None);
                 self.runtime.block_on(import)?;
             }
@@ -186,7 +228,7 @@ impl StepRunner {
                 let proposal = cluster.remove_values(&removal, &self.target.database);
                 self.runtime.block_on(proposal)?;
             }
-            (StepEffect::Remove(removal), None) => self.changer.apply(&removal)?,
+            (StepEffect::Remove(removal), None) => self.changer.apply(&removal, &self.actor)?,
         }
         Ok(())
     }

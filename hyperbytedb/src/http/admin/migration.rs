@@ -30,7 +30,7 @@ use crate::http::route_table;
 /// # Errors
 /// When the operation is unknown, its body is invalid, or it fails.
 pub async fn handle(
-    service: &MigrationService,
+    service: MigrationService,
     reads: &ReadService,
     writes: &WriteService,
     engine: &Arc<Engine>,
@@ -58,7 +58,6 @@ pub async fn handle(
         .unwrap_or_default()
         .to_string();
     let body = request.decompressed_body().await?;
-    let service = service.clone();
     let engine = engine.clone();
     let tag_bytes_max = writes.copied_tag_bytes_max();
     let response = tokio::task::spawn_blocking(move || match operation.as_str() {

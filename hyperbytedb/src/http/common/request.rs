@@ -4,10 +4,11 @@ use std::net::IpAddr;
 
 use auth::Identity;
 use bytes::Bytes;
+use change_log::{Actor, ClientActor};
 use http_server::layers::{
     BodyMemory, ClientAddress, DecodedMemory, Replicated, RequestId, query_string,
 };
-use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
+use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
 use services::clients::Receipt;
@@ -24,6 +25,8 @@ const URL_ENCODED_FORM: &str = "application/x-www-form-urlencoded";
 
 /// The prefix of parameters that bind a `{name:Type}` placeholder in SQL.
 pub const BOUND_PARAMETER_PREFIX: &str = "param_";
+
+pub const FORWARDED_FOR: &str = "x-forwarded-for";
 
 /// The first bytes of a gzip file.
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
@@ -88,6 +91,11 @@ impl HttpRequest {
             body,
             max_decompressed_bytes,
         }
+    }
+
+    /// The sender, for the log of changes.
+    pub fn actor(&self) -> Actor {
+        client_actor(&self.identity, self.address, &self.headers)
     }
 
     /// Gives the sender the privileges that it has now.
@@ -171,6 +179,25 @@ impl HttpRequest {
     pub fn max_decompressed_bytes(&self) -> usize {
         self.max_decompressed_bytes
     }
+}
+
+/// The sender of a request with these headers.
+pub fn client_actor(identity: &Identity, address: Option<IpAddr>, headers: &HeaderMap) -> Actor {
+    Actor::Client(ClientActor {
+        identity: identity.clone(),
+        address,
+        forwarded_for: forwarded_for(headers),
+    })
+}
+
+/// The client that the nearest proxy names.
+pub fn forwarded_for(headers: &HeaderMap) -> Option<IpAddr> {
+    last_address(headers.get_all(FORWARDED_FOR).iter().next_back()?)
+}
+
+/// The address that the nearest proxy has appended to `X-Forwarded-For`.
+pub fn last_address(list: &HeaderValue) -> Option<IpAddr> {
+    list.to_str().ok()?.rsplit(',').next()?.trim().parse().ok()
 }
 
 /// Returns true if a body is gzip. Other encodings are rejected, because the body would be misread.

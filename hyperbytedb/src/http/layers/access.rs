@@ -9,7 +9,8 @@ use auth::{
     header_token,
 };
 use http_server::layers::{
-    AuthGate, HeadError, REPLICATED, check_replication_header, peer_credentials, query_string,
+    AuthGate, ClientAddress, HeadError, REPLICATED, check_replication_header, peer_credentials,
+    query_string,
 };
 use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::http::request::Parts;
@@ -28,9 +29,10 @@ use crate::http::common::client::ClientKind;
 use crate::http::common::cors;
 use crate::http::common::error::{HttpError, INACTIVE_TOKEN};
 use crate::http::common::format::ResponseFormat;
-use crate::http::common::request::{Admission, RequestParameters};
+use crate::http::common::request::{Admission, RequestParameters, client_actor};
 use crate::http::common::response::ResponseBody;
 use crate::http::dispatch::{check_head, count_request, count_response};
+use crate::http::refused_changes::FailedRequest;
 use crate::http::route_table::{self, RouteAccess, RouteAction};
 use crate::http::v1::write::{IMPORT_HEADER, WRITE_REFUSAL};
 
@@ -162,14 +164,27 @@ impl HttpGate {
         if access == RouteAccess::Users || identity.is_admin() {
             return Ok(identity);
         }
-        Err(match identity.name() {
+        let error = match identity.name() {
             None => Forbidden::NoAdmin.into(),
             Some(_) => AuthError::AdminRequired {
                 name: identity.display_name(),
                 path: path.to_string(),
             }
             .into(),
-        })
+        };
+        self.log_if_refused(request, &identity, &error);
+        Err(error)
+    }
+
+    fn log_if_refused(&self, request: &Parts, identity: &Identity, error: &HttpError) {
+        let address = request.extensions.get::<ClientAddress>();
+        let failed = FailedRequest {
+            method: &request.method,
+            path: request.uri.path(),
+            parameters: &RequestParameters::from_request(request),
+            actor: client_actor(identity, address.map(|address| address.0), &request.headers),
+        };
+        failed.log_if_refused(error, &self.engine);
     }
 
     /// Checks the credentials of a request. If they are refused, they may have just been created through another node.
@@ -302,6 +317,7 @@ impl AuthGate<ResponseBody> for HttpGate {
         }
 
         result.map_err(|error| {
+            self.log_if_refused(request, &admission.identity, &error);
             count_request(request.uri.path(), &request.method, &self.statistics);
             let pretty = admission.parameters.get("pretty") == Some("true");
             let mut response = reject(request, &error, pretty);

@@ -3,6 +3,7 @@
 
 use api_v2::{RetentionRule, V2_BUCKETS_HEADER, max_body_bytes, rule_options};
 use auth::{Identity, authorize, may_use_policy};
+use change_log::Actor;
 use hyper::{Method, StatusCode};
 use influxql::ast::{
     AlterRetentionPolicy, CreateDatabase, CreateRetentionPolicy, PolicyOptions, Query, Statement,
@@ -124,7 +125,7 @@ pub async fn handle_collection(
     };
 
     check_privileges(&request.identity, &statement)?;
-    execute(service, statement).await?;
+    execute(service, statement, request.actor()).await?;
     let created = find_bucket(engine, &database, &policy)?;
     Ok(json(StatusCode::CREATED, &created))
 }
@@ -163,7 +164,7 @@ pub async fn handle_item(
     };
     check_privileges(&request.identity, &statement)?;
     find_bucket(engine, &database, &policy)?;
-    execute(service, statement).await?;
+    execute(service, statement, request.actor()).await?;
     if request.method == Method::DELETE {
         return Ok(HttpResponse::new(ResponseBody::empty()));
     }
@@ -180,9 +181,13 @@ fn check_privileges(identity: &Identity, statement: &Statement) -> Result<(), Ht
     Ok(authorize(identity, &query, "")?)
 }
 
-/// Executes a statement whose privileges were already checked.
-async fn execute(service: &QueryService, statement: Statement) -> Result<(), HttpError> {
-    let task = service.run_blocking(move |service| service.run_internal(&statement));
+async fn execute(
+    service: &QueryService,
+    statement: Statement,
+    actor: Actor,
+) -> Result<(), HttpError> {
+    let task = service
+        .run_blocking(move |service| service.execute_change(&statement, &actor, String::new()));
     task.await.map_err(|error| match error {
         QueryError::Invalid(message)
         | QueryError::Conflict(_, message)

@@ -130,7 +130,7 @@ pub async fn handle(
     let first_error = has_change.then(|| Arc::new(OnceLock::new()));
 
     let request = QueryRequest {
-        identity: request.identity.clone(),
+        actor: request.actor(),
         engine: engine.clone(),
         id: request.id.clone(),
         query: Arc::new(query),

@@ -2,16 +2,18 @@
 
 mod predicate;
 
-use api_v2::{ApiError, ErrorCode, json, max_body_bytes, parse_id};
+use api_v2::{ApiError, ErrorCode, check_organization, json, max_body_bytes, parse_id};
 use auth::{Identity, may_write};
 use chrono::DateTime;
 use hyper::{Response, StatusCode};
-use influxql::ast::{BinaryOp, DataType, DeleteSeries, Expr, Measurement, MeasurementName, Source};
+use influxql::ast::{
+    BinaryOp, DataType, DeleteSeries, Expr, Measurement, MeasurementName, Source, Statement,
+};
 use query::error::QueryError;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use services::statements::QueryService;
-use storage::{Action, Engine, OldNamePolicy};
+use storage::{Action, Bucket, Engine, OldNamePolicy, ResourceId};
 
 use self::predicate::{Condition, PredicateError};
 use crate::http::common::client::ClientKind;
@@ -26,6 +28,8 @@ const MEASUREMENT_KEY: &str = "_measurement";
 const FIELD_KEY: &str = "_field";
 /// A pattern that matches any measurement.
 const MATCH_ALL_REGEX: &str = "^";
+/// What the manual of InfluxDB 1.x tells clients to send, because it has no organizations.
+const ANY_ORGANIZATION: &str = "-";
 /// The message of InfluxDB 2.x for a missing right.
 const REFUSAL: &str = "insufficient permissions to delete";
 
@@ -75,9 +79,9 @@ impl DeleteRequest {
 /// The version of InfluxDB whose meaning a delete has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeleteRules {
-    /// `stop` is excluded, a database means all its policies, and a key that names a field is refused.
+    /// `stop` is excluded, and a key that names a field is refused.
     V1,
-    /// `stop` is included, a bucket is one policy, and every key names a tag.
+    /// `stop` is included, and every key names a tag.
     V2,
 }
 
@@ -101,10 +105,11 @@ pub async fn handle(
     )?;
     let spec = DeleteRequest::parse(&body?)?;
     let delete = build_statement(&spec, target.policy.as_deref(), rules)?;
-    let identity = request.identity.clone();
+    let statement = Statement::Delete(delete);
+    let actor = request.actor();
     let database = target.database.clone();
     let result = service
-        .run_blocking(move |service| service.delete(&delete, &identity, database))
+        .run_blocking(move |service| service.execute_change(&statement, &actor, database))
         .await;
     result.map_err(|error| match error {
         QueryError::Invalid(_) => HttpError::Delete(format!(
@@ -124,11 +129,62 @@ pub async fn handle(
     Ok(response)
 }
 
-/// Validates the head of a delete request, and returns its target and its rules.
+/// Validates the head of a delete request, and returns its rules and its target, which is always one policy.
 ///
 /// # Errors
 /// When a check of the request head fails.
 pub fn check(
+    parameters: &RequestParameters,
+    identity: &Identity,
+    client: ClientKind,
+    engine: &Engine,
+) -> Result<(RequestTarget, DeleteRules), HttpError> {
+    let (target, rules) = find_target(parameters, identity, client, engine)?;
+
+    let policy = engine.with_schema(|schema| {
+        let name = &target.database;
+        let database = schema
+            .database(name)
+            .map_err(|_| HttpError::DeleteTarget(format!("database not found: {name:?}")))?;
+        let bucket = database.bucket(target.policy.as_deref()).ok_or_else(|| {
+            let policy = target.policy.as_deref().unwrap_or_default();
+            HttpError::DeleteTarget(format!(
+                "retention policy not found in {name:?}: {policy:?}"
+            ))
+        })?;
+
+        let policy = bucket.policy.name.clone();
+        if identity.missing_right_to_remove(name, Some(&policy), schema) == Some(Action::Read) {
+            let message = format!("{REFUSAL}: it needs read:buckets/{} too", bucket.id());
+            return Err(ApiError::new(ErrorCode::Forbidden, message).into());
+        }
+        if !is_named_by_id(&bucket, parameters, identity) {
+            for name in ["org", "orgID"] {
+                let requested = parameters
+                    .get(name)
+                    .filter(|text| *text != ANY_ORGANIZATION);
+                check_organization(&schema.organization, requested)?;
+            }
+        }
+        Ok::<_, HttpError>(Some(policy))
+    })?;
+    Ok((RequestTarget { policy, ..target }, rules))
+}
+
+/// An id means the same bucket in every organization. The clients of all migrated organizations have rights by id, and
+/// go on naming their old organization.
+fn is_named_by_id(
+    bucket: &Bucket<'_>,
+    parameters: &RequestParameters,
+    identity: &Identity,
+) -> bool {
+    let requested = parameters.get("bucketID").or(parameters.get("bucket"));
+    requested.and_then(ResourceId::parse) == Some(bucket.id())
+        || identity.has_right_by_id(Action::Write, bucket)
+}
+
+/// Finds what the parameters name, provided that the client may write to it.
+fn find_target(
     parameters: &RequestParameters,
     identity: &Identity,
     client: ClientKind,
@@ -156,7 +212,6 @@ pub fn check(
     if policy.is_none() || !identity.can_use_policy(Action::Write, &target.database, policy) {
         may_write(identity, &target.database)?;
     }
-    check_target_exists(&target, engine)?;
     Ok((target, DeleteRules::V1))
 }
 
@@ -182,27 +237,6 @@ fn find_created_bucket(name: &str, identity: &Identity, engine: &Engine) -> Opti
             Some(_) => bucket.began_as_bucket(),
         };
         (is_bucket && identity.can_use_bucket(Action::Write, &bucket)).then(|| bucket.into())
-    })
-}
-
-fn check_target_exists(target: &RequestTarget, engine: &Engine) -> Result<(), HttpError> {
-    let name = &target.database;
-    engine.with_schema(|schema| {
-        let database = schema
-            .database(name)
-            .map_err(|_| HttpError::DeleteTarget(format!("database not found: {name:?}")))?;
-        let policy = target.policy.as_deref().unwrap_or(&database.default_policy);
-        if database
-            .policies
-            .iter()
-            .any(|candidate| candidate.name == policy)
-        {
-            return Ok(());
-        }
-        Err(HttpError::DeleteTarget(format!(
-            "retention policy not found in {name:?}: {:?}",
-            target.policy.as_deref().unwrap_or_default()
-        )))
     })
 }
 
@@ -232,7 +266,7 @@ fn build_statement(
                     return Err(HttpError::Delete(message.to_string()));
                 }
             }
-            Condition::Equal { key, .. } if key == FIELD_KEY && rules == DeleteRules::V2 => {
+            Condition::Equal { key, .. } if key == FIELD_KEY => {
                 let message = "delete by field is not supported; to remove the values of a field, give `hyperbytedb correct` \
                     a statement such as UPDATE measurement SET field = NULL WHERE …";
                 return Err(ApiError::new(ErrorCode::NotImplemented, message).into());
@@ -306,8 +340,6 @@ fn comparison(name: &str, cast: Option<DataType>, op: BinaryOp, value: Expr) -> 
 
 #[cfg(test)]
 mod tests {
-    use influxql::ast::Statement;
-
     use super::*;
 
     fn statement_for(predicate: &str) -> Result<String, String> {

@@ -8,7 +8,7 @@ use hyper::header::{HeaderValue, SET_COOKIE};
 use serde_json::json;
 
 use crate::http::common::error::HttpError;
-use crate::http::common::request::HttpRequest;
+use crate::http::common::request::{HttpRequest, forwarded_for};
 use crate::http::common::response::{HttpResponse, json, no_content, respond};
 use crate::http::route_table::{v2_path, without_final_slash};
 
@@ -33,6 +33,8 @@ pub async fn handle(
         body,
         identity: request.identity.clone(),
         credentials: Credentials::from_headers(&request.headers),
+        address: request.address,
+        forwarded_for: forwarded_for(&request.headers),
     };
     // It takes no query slot, so that a token can be revoked while its queries hold them all.
     let management = management.clone();

@@ -6,7 +6,7 @@ use process_tests::Sandbox;
 use serde_json::{Value, json};
 use test_support::random::{SeededRng, seed};
 
-use super::{Caller, on_bucket, secured, set_up};
+use super::{Caller, PASSWORD, on_bucket, secured, set_up, text};
 
 /// The range from 0 to 5 ns, with further members.
 fn range_with(members: &Value) -> Value {
@@ -83,7 +83,8 @@ fn bucket_id_takes_precedence_and_never_means_a_name() {
     for name in ["first", "scratch", like_an_id] {
         operator.write(name, "m v=1 1");
     }
-    let (weak, _) = operator.create_token(&[on_bucket("write", &scratch)]);
+    let (weak, _) =
+        operator.create_token(&["read", "write"].map(|action| on_bucket(action, &scratch)));
     for (id, status) in [
         ("first", 400),
         (like_an_id, 404),
@@ -101,7 +102,7 @@ fn bucket_id_takes_precedence_and_never_means_a_name() {
 }
 
 #[test]
-fn bucket_is_one_bucket_for_everybody_but_a_database_of_influxql_is_all_its_policies() {
+fn bucket_is_one_policy_for_everybody_also_if_influxql_has_created_it() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let caller = Caller::new(node.client(), "made-up");
@@ -130,7 +131,38 @@ fn bucket_is_one_bucket_for_everybody_but_a_database_of_influxql_is_all_its_poli
         assert_eq!(delete(&caller, "bucket=old", &json!({})), 200);
         let left = ["home..m", "home.archive.m", "old..m", "old.archive.m"];
         let left = left.map(|source| Vec::from_iter(values(&caller, source)));
-        assert_eq!(left, [vec![], vec![1, 5], vec![5], vec![5]]);
+        assert_eq!(left, [vec![], vec![1, 5], vec![5], vec![1, 5]]);
+
+        let by_field = json!({"predicate": "_field=\"v\""});
+        assert_eq!(delete(&caller, "bucket=old", &by_field), 501);
+    }
+}
+
+#[test]
+fn delete_for_another_organization_is_refused_unless_an_id_names_the_bucket() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let id = operator.create_bucket("b");
+    let (by_id, _) = operator.create_token(&["read", "write"].map(|action| on_bucket(action, &id)));
+    let organization = text(&operator.get("orgs")["orgs"][0]["id"]);
+
+    for (caller, parameters, is_deleted) in [
+        (&operator, "bucket=b&org=staging", false),
+        (&operator.with(PASSWORD), "bucket=b&org=staging", false),
+        (&operator, "bucket=b&orgID=0000000000000009", false),
+        (&operator, "bucket=b&org=home", true),
+        (&operator, "bucket=b&org=-", true),
+        (&operator, "bucket=b&org=", true),
+        (&operator, &format!("bucket=b&org={organization}"), true),
+        (&operator, &format!("bucket={id}&org=staging"), true),
+        (&operator, &format!("bucketID={id}&org=staging"), true),
+        (&by_id, "bucket=b&org=staging", true),
+    ] {
+        operator.write("b", "m v=1 1");
+        let status = delete(caller, parameters, &json!({}));
+
+        assert_eq!(status, if is_deleted { 204 } else { 404 }, "{parameters}");
+        assert_eq!(values(&operator, "b..m").is_empty(), is_deleted);
     }
 }
 

@@ -170,12 +170,12 @@ fn token_for_single_buckets_cannot_leave_a_mapping_on_a_free_name() {
     token.delete(&granted);
 
     let path = format!("buckets/{spare}");
-    token.expect(200, "PATCH", &path, &json!({"name": "wages"}));
+    operator.expect(200, "PATCH", &path, &json!({"name": "wages"}));
     let mapping = map(&token, 201, "wages", "autogen", &team);
     token.expect(401, "PATCH", &path, &json!({"name": "spare"}));
     token.expect(401, "DELETE", &path, &json!(null));
     token.delete(&mapping);
-    token.delete(&path);
+    operator.delete(&path);
     let (creator, _) =
         operator.create_token(&[on_all("write", "dbrp"), on_all("write", "buckets")]);
     map(&creator, 201, "wages", "autogen", &team);
@@ -207,7 +207,8 @@ fn delete_without_a_policy_reaches_only_the_default_bucket() {
         "",
         "CREATE USER ann WITH PASSWORD 'pw'; GRANT ALL ON farm TO ann",
     );
-    let (token, _) = operator.create_token(&buckets.each_ref().map(|id| on_bucket("write", id)));
+    let rights = ["read", "write"].map(|action| buckets.each_ref().map(|id| on_bucket(action, id)));
+    let (token, _) = operator.create_token(rights.as_flattened());
 
     let check = |database| {
         for caller in [&operator, &operator.with("ann:pw"), &token] {

@@ -53,9 +53,13 @@ const WRITES: &[(&str, &str, &str)] = &[
     ("POST", "/api/v3/write_lp?db=DB/RP", "w v=1 1"),
     ("POST", "/api/v1/import?db=DB&rp=RP", "w v=1 1"),
     ("POST", "/api/v1/prom/write?db=DB&rp=RP", REMOTE_WRITE),
+    ("PATCH", "/api/v2/buckets/ID", "{}"),
+];
+
+/// The same for deletes, which need both rights.
+const DELETES: &[(&str, &str, &str)] = &[
     ("POST", "/api/v2/delete?bucket=ID", RANGE),
     ("POST", "/query?db=DB&q=DELETE+FROM+RP.w", ""),
-    ("PATCH", "/api/v2/buckets/ID", "{}"),
 ];
 
 /// Requests that span buckets. Together they must show the mark of a bucket exactly if it may be read.
@@ -123,10 +127,15 @@ impl TestToken {
         let covers = |ids: &[String], bucket: &TestBucket| {
             ids.iter().any(|id| id == "*" || *id == bucket.id)
         };
+        let may_delete = |bucket| covers(&self.reads, bucket) && covers(&self.writes, bucket);
         let context = format!("{phase}, reads {:?}, writes {:?}", self.reads, self.writes);
         let mut listed = String::new();
         for bucket in buckets {
-            for (requests, ids) in [(READS, &self.reads), (WRITES, &self.writes)] {
+            for (requests, is_allowed) in [
+                (READS, covers(&self.reads, bucket)),
+                (WRITES, covers(&self.writes, bucket)),
+                (DELETES, may_delete(bucket)),
+            ] {
                 for request in requests {
                     let reply = bucket.send(&self.caller, *request);
                     let body = String::from_utf8_lossy(&reply.body);
@@ -134,7 +143,7 @@ impl TestToken {
                         "{context}, {} {request:?}: {} {body}",
                         bucket.mark, reply.status
                     );
-                    assert_eq!(succeeded(&reply), covers(ids, bucket), "{outcome}");
+                    assert_eq!(succeeded(&reply), is_allowed, "{outcome}");
                     assert!(reply.status < 500, "{outcome}");
                 }
             }
@@ -160,11 +169,11 @@ impl TestToken {
             let mut siblings = buckets
                 .iter()
                 .filter(|other| other.database == bucket.database);
-            let may_delete_all = siblings.all(|other| covers(&self.writes, other));
+            let may_delete_all = siblings.all(may_delete);
             let may_delete_default = buckets
                 .iter()
                 .filter(|other| other.database == bucket.database && other.policy == "autogen")
-                .all(|other| covers(&self.writes, other));
+                .all(may_delete);
             for (statement, is_allowed) in [
                 ("DELETE FROM w", may_delete_default),
                 ("DROP SERIES FROM w", may_delete_all),

@@ -178,7 +178,7 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
         let json = token_json(&token, schema, identity);
         Ok::<_, ApiError>((token, json))
     })?;
-    node.apply(OrganizationChange::PutToken(token))?;
+    node.apply(OrganizationChange::PutToken(token), &request.actor())?;
     json.token = text;
     Ok(ApiResponse::created(json))
 }
@@ -238,12 +238,15 @@ pub(crate) fn update(
             require_right_to_grant(identity, &narrow(*permission, schema))
         })
     })?;
-    node.apply(OrganizationChange::UpdateToken {
-        id,
-        is_active,
-        description: body.description,
-        updated_ns: node.engine.now_ns(),
-    })?;
+    node.apply(
+        OrganizationChange::UpdateToken {
+            id,
+            is_active,
+            description: body.description,
+            updated_ns: node.engine.now_ns(),
+        },
+        &request.actor(),
+    )?;
     node.read(request, |schema, identity| {
         let token = schema
             .organization
@@ -261,6 +264,6 @@ pub(crate) fn delete(
     node.read(request, |schema, identity| {
         find(id, Action::Write, identity, schema).map(drop)
     })?;
-    node.apply(OrganizationChange::DropToken(id))?;
+    node.apply(OrganizationChange::DropToken(id), &request.actor())?;
     Ok(ApiResponse::no_content())
 }

@@ -15,7 +15,6 @@ use storage::{
     PolicyChange, ResourceId, ResourceType, Schema, SchemaChange, shell_flag,
 };
 
-use crate::mappings::check_name_can_be_freed;
 use crate::organization::check_organization_parameters;
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::{
@@ -155,7 +154,7 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     let id = bucket.label.id;
 
     let change = OrganizationChange::CreateBucket(Box::new(bucket.clone()));
-    if let Err(mut error) = node.apply(change) {
+    if let Err(mut error) = node.apply(change, &request.actor()) {
         if error.code == ErrorCode::Conflict
             && let Some(advice) = node
                 .engine
@@ -212,6 +211,32 @@ fn find_to_change<'a>(
         return Err(unauthorized(Action::Write, ResourceType::Buckets, Some(id)));
     }
     Ok(bucket)
+}
+
+/// A token for single buckets belongs to a device or an application, which must not be able to end the bucket or its
+/// points. It could also free a name that it has mapped, and so get the points of a later database. `change` says what is asked for.
+fn require_right_to_remove(
+    change: &str,
+    identity: &Identity,
+    bucket: &Bucket<'_>,
+    schema: &Schema,
+) -> Result<(), ApiError> {
+    if !identity.is_token_or_account(schema) {
+        return Ok(());
+    }
+
+    let checked = if identity.can_manage(Action::Write, ResourceType::Buckets, None) {
+        require_bucket_access(identity, Action::Read, bucket)
+    } else {
+        Err(unauthorized(Action::Write, ResourceType::Buckets, None))
+    };
+    checked.map_err(|error| {
+        let message = format!(
+            "{}: to {change}, a token needs the rights to read that bucket and to write all buckets",
+            error.message
+        );
+        ApiError::new(error.code, message)
+    })
 }
 
 /// Checks that the points of a bucket may be read or written.
@@ -274,21 +299,41 @@ pub(crate) fn update(
     let now_ns = node.engine.now_ns();
     let plan = node.engine.with_schema(|schema| {
         let bucket = find_to_change(id, &request.identity, schema)?;
-        let plan = plan_update(&bucket, &body, schema, now_ns)?;
-        if plan.new_database.is_some() {
-            check_name_can_be_freed(&bucket.database.name, None, &request.identity, schema)?;
+        if let Some(change) = removing_change(&bucket, &body)? {
+            require_right_to_remove(change, &request.identity, &bucket, schema)?;
         }
-        Ok::<_, ApiError>(plan)
+        plan_update(&bucket, &body, schema, now_ns)
     })?;
     let changes = node.changes.pinned(std::slice::from_ref(&plan.pin));
     for change in &plan.changes {
-        changes.apply(change)?;
+        changes.apply(change, &request.actor())?;
     }
     if let Some(to) = &plan.new_database {
         // The old name is free at once, since applications swap buckets by renaming them.
-        rename_database(&plan.pin.name, to, 0, &changes)?;
+        rename_database(&plan.pin.name, to, 0, &changes, &request.actor())?;
     }
     Ok(ApiResponse::ok(current_json(node, id)?))
+}
+
+/// Says how the body would take points from the clients of the bucket, if it would.
+fn removing_change(
+    bucket: &Bucket<'_>,
+    body: &BucketBody,
+) -> Result<Option<&'static str>, ApiError> {
+    Ok(
+        if bucket
+            .policy
+            .is_shortened_by(body_options(body)?.duration_ns)
+        {
+            Some("shorten the retention of a bucket")
+        } else {
+            new_name(bucket, body).map(|_| "rename a bucket")
+        },
+    )
+}
+
+fn new_name<'a>(bucket: &Bucket<'_>, body: &'a BucketBody) -> Option<&'a str> {
+    non_empty(body.name.as_ref()).filter(|name| *name != bucket.name())
 }
 
 /// Compares the body with the bucket, and plans a change only for what differs.
@@ -318,7 +363,7 @@ fn plan_update(
         });
     }
 
-    let new_name = non_empty(body.name.as_ref()).filter(|name| *name != bucket.name());
+    let new_name = new_name(bucket, body);
     let new_database = new_name
         .map(|name| check_rename(bucket, name, schema, now_ns))
         .transpose()?;
@@ -402,10 +447,12 @@ pub(crate) fn delete(
     id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
     let (pin, change) = node.engine.with_schema(|schema| {
-        let Bucket { database, policy } = find_to_change(id, &request.identity, schema)?;
+        let bucket = find_to_change(id, &request.identity, schema)?;
+        require_right_to_remove("delete a bucket", &request.identity, &bucket, schema)?;
+
+        let Bucket { database, policy } = bucket;
         // An empty database would keep the name from being taken by a rename.
         let change = if database.policies.len() == 1 && database.continuous_queries.is_empty() {
-            check_name_can_be_freed(&database.name, Some(id), &request.identity, schema)?;
             SchemaChange::DropDatabase {
                 name: database.name.clone(),
             }
@@ -417,6 +464,8 @@ pub(crate) fn delete(
         };
         Ok::<_, ApiError>((schema.pin(&database.name), change))
     })?;
-    node.changes.pinned(&[pin]).apply(&change)?;
+    node.changes
+        .pinned(&[pin])
+        .apply(&change, &request.actor())?;
     Ok(ApiResponse::no_content())
 }

@@ -231,7 +231,11 @@ pub(crate) fn replace(
     )))
 }
 
-pub(crate) fn delete(node: &Management, id: ResourceId) -> Result<ApiResponse> {
+pub(crate) fn delete(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse> {
     let writer = node.dashboards.lock();
     let entry = node
         .dashboards
@@ -239,6 +243,6 @@ pub(crate) fn delete(node: &Management, id: ResourceId) -> Result<ApiResponse> {
         .filter(|entry| !matches!(entry.content, Content::Deleted))
         .ok_or_else(not_found)?;
 
-    writer.delete(entry.key)?;
+    writer.delete(entry.key, &request.actor())?;
     Ok(ApiResponse::no_content())
 }

@@ -31,6 +31,7 @@ mod users;
 use std::sync::Arc;
 
 use auth::Identity;
+use change_log::Actor;
 use hyper::Method;
 use replication::SchemaChanger;
 use scheduler::TaskService;
@@ -84,15 +85,17 @@ impl Management {
     }
 
     /// Changes a remote or a replication stream on all nodes, in the same way as [`Management::apply`].
-    fn change_streams(&self, change: StreamChange) -> Result<(), ApiError> {
+    fn change_streams(&self, change: StreamChange, actor: &Actor) -> Result<(), ApiError> {
         self.engine.check_stream_change(&change)?;
-        Ok(self.changes.apply(&SchemaChange::Stream(change))?)
+        Ok(self.changes.apply(&SchemaChange::Stream(change), actor)?)
     }
 
     /// Applies a change on all nodes. A dry run on this node gives a typed error, whereas a cluster reports only its
     /// text.
-    fn apply(&self, change: OrganizationChange) -> Result<(), ApiError> {
+    fn apply(&self, change: OrganizationChange, actor: &Actor) -> Result<(), ApiError> {
         self.engine.check_change(&change)?;
-        Ok(self.changes.apply(&SchemaChange::Organization(change))?)
+        Ok(self
+            .changes
+            .apply(&SchemaChange::Organization(change), actor)?)
     }
 }

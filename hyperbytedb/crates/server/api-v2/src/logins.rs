@@ -195,17 +195,20 @@ fn resolve(body: &AuthorizationBody, creator: &Identity, schema: &Schema) -> Res
 }
 
 /// Stores a login. While it is inactive, its user has no permissions; the login keeps them for its activation.
-fn store(node: &Management, user: &User, login: V1Login) -> Result<()> {
-    node.apply(OrganizationChange::SetUserPermissions {
-        user: user.name.clone(),
-        id: user.given_id,
-        permissions: if login.is_active {
-            login.permissions.clone()
-        } else {
-            Vec::new()
+fn store(node: &Management, request: &ApiRequest, user: &User, login: V1Login) -> Result<()> {
+    node.apply(
+        OrganizationChange::SetUserPermissions {
+            user: user.name.clone(),
+            id: user.given_id,
+            permissions: if login.is_active {
+                login.permissions.clone()
+            } else {
+                Vec::new()
+            },
+            login: Some(Box::new(login)),
         },
-        login: Some(Box::new(login)),
-    })
+        &request.actor(),
+    )
 }
 
 /// Creates the user and then its login, in two schema changes. The password is set by a later request.
@@ -216,10 +219,10 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
         let name = login_names::unused_name(&login.name, schema);
         Ok::<_, ApiError>((name, login))
     })?;
-    let user = users::add(node, &name)?;
-    store(node, &user, login).inspect_err(|_| {
+    let user = users::add(node, request, &name)?;
+    store(node, request, &user, login).inspect_err(|_| {
         // If this fails too, what remains has neither a password nor a right.
-        let _ignored = users::remove(node, name);
+        let _ignored = users::remove(node, request, name);
     })?;
     Ok(ApiResponse::created(current_json(
         node,
@@ -237,7 +240,7 @@ fn find_for_update(
         let LoginUser { user, login } = find(id, Action::Write, identity, schema)?;
         Ok::<_, ApiError>((user.clone(), login.clone()))
     })?;
-    login_names::drop_copies(&user, &node.engine, &node.changes)?;
+    login_names::drop_copies(&user, &node.engine, &node.changes, &request.actor())?;
     Ok((user, login))
 }
 
@@ -251,7 +254,7 @@ pub(crate) fn update(
     check_length("description", body.description.as_ref())?;
     login.is_active = parse_status(body.status.as_ref())?.unwrap_or(login.is_active);
     login.description = body.description.unwrap_or(login.description);
-    store(node, &user, login)?;
+    store(node, request, &user, login)?;
     Ok(ApiResponse::ok(current_json(node, request, id)?))
 }
 
@@ -260,7 +263,7 @@ pub(crate) fn delete(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse> {
-    users::remove(node, find_for_update(node, request, id)?.0.name)?;
+    users::remove(node, request, find_for_update(node, request, id)?.0.name)?;
     Ok(ApiResponse::no_content())
 }
 

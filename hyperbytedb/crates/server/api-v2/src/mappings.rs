@@ -162,7 +162,10 @@ pub(crate) fn delete(
     id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
     let mapping = find_for_update(node, request, id)?;
-    node.apply(OrganizationChange::DropMapping(mapping.id))?;
+    node.apply(
+        OrganizationChange::DropMapping(mapping.id),
+        &request.actor(),
+    )?;
     Ok(ApiResponse::no_content())
 }
 
@@ -209,7 +212,7 @@ fn put(
         }
         require_right_to_unused_name(&mapping.database, identity)
     })?;
-    node.apply(OrganizationChange::PutMapping(mapping))?;
+    node.apply(OrganizationChange::PutMapping(mapping), &request.actor())?;
     node.engine
         .with_schema(|schema| Ok(find(id, schema)?.to_json(schema)))
 }
@@ -224,21 +227,6 @@ fn require_right_to_unused_name(name: &str, identity: &Identity) -> Result<(), A
         "the name {name:?} would have a mapping but no database: that requires the right to create buckets"
     );
     Err(ApiError::new(ErrorCode::Unauthorized, message))
-}
-
-/// Checks that renaming or dropping a database is no other way to map a free name. The mappings of `dropped_bucket`
-/// end with it.
-pub(crate) fn check_name_can_be_freed(
-    name: &str,
-    dropped_bucket: Option<ResourceId>,
-    identity: &Identity,
-    schema: &Schema,
-) -> Result<(), ApiError> {
-    let mut mappings = schema.mappings_for_database(name);
-    if mappings.all(|(mapping, _)| Some(mapping.bucket) == dropped_bucket) {
-        return Ok(());
-    }
-    require_right_to_unused_name(name, identity)
 }
 
 /// Checks the right to write the mapping's bucket. A mapping can also divert the points that others write under its

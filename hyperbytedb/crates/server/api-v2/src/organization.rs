@@ -34,8 +34,9 @@ pub(crate) fn set_up(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     }
     let setup = parse_setup(&request.json()?)?;
     let name = setup.user.clone();
-    let outcome = organization::set_up(setup, &node.engine, &node.changes, || {
-        node.securing.secure(OwnPoints::All)
+    let actor = request.actor();
+    let outcome = organization::set_up(setup, &node.engine, &node.changes, &actor, || {
+        node.securing.secure(OwnPoints::All, &actor)
     })?;
     node.engine.with_schema(|schema| {
         let bucket = schema.bucket_by_id(outcome.bucket_id);

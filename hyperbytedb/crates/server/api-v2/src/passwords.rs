@@ -62,11 +62,14 @@ pub(crate) fn change_own(node: &Management, request: &ApiRequest) -> Result<ApiR
         if !auth::verify_password(password, &user.hash) {
             return Err(wrong_credentials());
         }
-        node.changes.apply(&SchemaChange::SetPassword {
-            name: user.name,
-            hash: hash.clone(),
-            expected_hash: Some(user.hash),
-        })?;
+        node.changes.apply(
+            &SchemaChange::SetPassword {
+                name: user.name,
+                hash: hash.clone(),
+                expected_hash: Some(user.hash),
+            },
+            &request.actor(),
+        )?;
         user = find()?;
         if user.hash == hash {
             return Ok(ApiResponse::no_content());

@@ -68,8 +68,12 @@ pub(crate) fn update(
     put(node, request, find(node, id)?).map(ApiResponse::ok)
 }
 
-pub(crate) fn delete(node: &Management, id: ResourceId) -> Result<ApiResponse, ApiError> {
-    node.change_streams(StreamChange::DropRemote(id))?;
+pub(crate) fn delete(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse, ApiError> {
+    node.change_streams(StreamChange::DropRemote(id), &request.actor())?;
     Ok(ApiResponse::no_content())
 }
 
@@ -124,6 +128,6 @@ fn put(
     check_name(&remote.name)?;
     streams::parse_url(&remote.url).map_err(|error| ApiError::invalid(error.to_string()))?;
     let response = to_json(node, &remote);
-    node.change_streams(StreamChange::PutRemote(remote))?;
+    node.change_streams(StreamChange::PutRemote(remote), &request.actor())?;
     Ok(response)
 }

@@ -186,7 +186,7 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
         node.engine.check_stream_change(&change)?;
         return validate(node, &definition);
     }
-    node.change_streams(change)?;
+    node.change_streams(change, &request.actor())?;
     Ok(ApiResponse::created(to_json(node, &find(node, id)?)))
 }
 
@@ -202,16 +202,23 @@ pub(crate) fn update(
     if request.flag("validate")? == Some(true) {
         return validate(node, &definition);
     }
-    node.change_streams(StreamChange::Update {
-        id,
-        definition,
-        sends_history,
-    })?;
+    node.change_streams(
+        StreamChange::Update {
+            id,
+            definition,
+            sends_history,
+        },
+        &request.actor(),
+    )?;
     get(node, id)
 }
 
-pub(crate) fn delete(node: &Management, id: ResourceId) -> Result<ApiResponse, ApiError> {
-    node.change_streams(StreamChange::Drop(id))?;
+pub(crate) fn delete(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse, ApiError> {
+    node.change_streams(StreamChange::Drop(id), &request.actor())?;
     Ok(ApiResponse::no_content())
 }
 

@@ -1,5 +1,8 @@
 //! Requests and responses, without their transport.
 
+use change_log::{Actor, ClientActor};
+use std::net::IpAddr;
+
 use api_types::json_name;
 use auth::{Credentials, Identity};
 use chrono::{DateTime, SecondsFormat};
@@ -39,9 +42,21 @@ pub struct ApiRequest {
     pub identity: Identity,
     /// Those in the header `Authorization`, which need not be the ones that gave the identity.
     pub credentials: Option<Credentials>,
+    /// See [`ClientActor`].
+    pub address: Option<IpAddr>,
+    pub forwarded_for: Option<IpAddr>,
 }
 
 impl ApiRequest {
+    /// The sender, for the log of changes.
+    pub(crate) fn actor(&self) -> Actor {
+        Actor::Client(ClientActor {
+            identity: self.identity.clone(),
+            address: self.address,
+            forwarded_for: self.forwarded_for,
+        })
+    }
+
     /// The value of a parameter, unless it is missing or empty.
     #[must_use]
     pub fn parameter(&self, name: &str) -> Option<&str> {

@@ -25,7 +25,7 @@ pub(crate) fn put(node: &Management, request: &ApiRequest, organization: Resourc
     let secrets = serde_json::from_slice(&request.body).map_err(|_| {
         ApiError::invalid("the body must be a JSON object with a text for each name")
     })?;
-    apply(node, organization, SecretChange::Put(secrets))
+    apply(node, request, organization, SecretChange::Put(secrets))
 }
 
 pub(crate) fn delete(node: &Management, request: &ApiRequest, organization: ResourceId) -> Result {
@@ -34,6 +34,7 @@ pub(crate) fn delete(node: &Management, request: &ApiRequest, organization: Reso
     let name = name.map_err(|_| ApiError::invalid("the name of the secret is not UTF-8"))?;
     apply(
         node,
+        request,
         organization,
         SecretChange::Drop(vec![name.into_owned()]),
     )
@@ -46,11 +47,16 @@ pub(crate) fn delete_listed(
 ) -> Result {
     let names = request.json::<SecretNamesBody>()?.secrets;
     let names = names.ok_or_else(|| ApiError::invalid("secrets must list the names to delete"))?;
-    apply(node, organization, SecretChange::Drop(names))
+    apply(node, request, organization, SecretChange::Drop(names))
 }
 
 /// A dry run on this node gives a typed error. It also keeps a change that stores nothing from raising the format.
-fn apply(node: &Management, organization: ResourceId, change: SecretChange) -> Result {
+fn apply(
+    node: &Management,
+    request: &ApiRequest,
+    organization: ResourceId,
+    change: SecretChange,
+) -> Result {
     let stays_unused = node.engine.with_schema(|schema| -> Result<bool> {
         check_organization_id(organization, schema)?;
         let current = schema.organization.secrets.as_ref();
@@ -58,7 +64,8 @@ fn apply(node: &Management, organization: ResourceId, change: SecretChange) -> R
     })?;
 
     if !stays_unused {
-        node.changes.apply(&SchemaChange::Secret(change))?;
+        node.changes
+            .apply(&SchemaChange::Secret(change), &request.actor())?;
     }
     Ok(ApiResponse::no_content())
 }

@@ -49,13 +49,17 @@ pub(crate) fn update(
         takes_over: request.json::<EmptyBody>().is_ok(),
         ..parse_patch(request)?
     };
-    let task = service.update(&request.identity, task, patch)?;
+    let task = service.update(&request.actor(), task, patch)?;
     let task = service.visible_to(&request.identity, task);
     Ok(ApiResponse::ok(task_json(&service.engine, &task)))
 }
 
-pub(crate) fn delete(service: &TaskService, id: ResourceId) -> Result<ApiResponse> {
-    service.delete(service.get(id.0)?.id)?;
+pub(crate) fn delete(
+    service: &TaskService,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse> {
+    service.delete(&request.actor(), service.get(id.0)?.id)?;
     Ok(ApiResponse::no_content())
 }
 
@@ -93,7 +97,7 @@ pub(crate) fn retry_run(
 ) -> Result<ApiResponse> {
     let task = service.get(task_id.0)?;
     let time_ns = find_run(&task, run_id)?.scheduled_for_ns;
-    let run = service.request_run(&request.identity, &task, Some(time_ns))?;
+    let run = service.request_run(&request.actor(), &task, Some(time_ns))?;
     Ok(ApiResponse::ok(RunView::requested(&task, &run).to_json()))
 }
 
@@ -108,7 +112,7 @@ pub(crate) fn cancel_run(
     find_run(&task, run_id)?;
     let run = task.requested.iter().find(|run| run.id == run_id.0);
     let run = run.ok_or_else(|| ApiError::new(ErrorCode::Conflict, "the run has already ended"))?;
-    service.cancel_run(task.id, run)?;
+    service.cancel_run(&request.actor(), task.id, run)?;
     get_run(service, request, task_id, run_id)
 }
 
@@ -118,7 +122,7 @@ pub(crate) fn create(service: &TaskService, request: &ApiRequest) -> Result<ApiR
         option: OptionPatch::default(),
         ..parse_patch(request)?
     };
-    let task = service.create(&request.identity, patch)?;
+    let task = service.create(&request.actor(), patch)?;
     Ok(ApiResponse::created(task_json(&service.engine, &task)))
 }
 
@@ -177,7 +181,7 @@ pub(crate) fn request_run(
         request.json()?
     };
     let time_ns = parse_time("scheduledFor", body.scheduled_for.as_deref())?;
-    let run = service.request_run(&request.identity, task, time_ns)?;
+    let run = service.request_run(&request.actor(), task, time_ns)?;
     Ok(ApiResponse::created(
         RunView::requested(task, &run).to_json(),
     ))

@@ -122,12 +122,12 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
         Ok(user) if user.login.is_some() => require_all_user_rights(user, identity),
         _ => Ok(()),
     })?;
-    login_names::free_name(name, &node.engine, &node.changes)?;
+    login_names::free_name(name, &node.engine, &node.changes, &request.actor())?;
     if node.engine.with_schema(|schema| schema.user(name).is_ok()) {
         let message = format!("user with name {name} already exists");
         return Err(ApiError::new(ErrorCode::Conflict, message));
     }
-    Ok(ApiResponse::created(user_json(&add(node, name)?)))
+    Ok(ApiResponse::created(user_json(&add(node, request, name)?)))
 }
 
 pub(crate) fn valid_name<'a>(member: &str, name: Option<&'a String>) -> Result<&'a str> {
@@ -137,12 +137,15 @@ pub(crate) fn valid_name<'a>(member: &str, name: Option<&'a String>) -> Result<&
 }
 
 /// Creates a user without a password and without rights.
-pub(crate) fn add(node: &Management, name: &str) -> Result<User> {
-    node.changes.apply(&SchemaChange::CreateUser {
-        name: name.to_string(),
-        hash: User::NO_PASSWORD.to_string(),
-        admin: false,
-    })?;
+pub(crate) fn add(node: &Management, request: &ApiRequest, name: &str) -> Result<User> {
+    node.changes.apply(
+        &SchemaChange::CreateUser {
+            name: name.to_string(),
+            hash: User::NO_PASSWORD.to_string(),
+            admin: false,
+        },
+        &request.actor(),
+    )?;
     Ok(node
         .engine
         .with_schema(|schema| schema.user(name).cloned())?)
@@ -195,16 +198,17 @@ pub(crate) fn delete(
     })?;
     std::iter::once(name)
         .chain(logins)
-        .try_for_each(|name| remove(node, name))?;
+        .try_for_each(|name| remove(node, request, name))?;
     Ok(ApiResponse::no_content())
 }
 
 /// Drops a user. The last admin stays, since anybody could otherwise create the next one.
-pub(crate) fn remove(node: &Management, name: String) -> Result<()> {
+pub(crate) fn remove(node: &Management, request: &ApiRequest, name: String) -> Result<()> {
     let keeps_admin = true;
-    Ok(node
-        .changes
-        .apply(&SchemaChange::DropUser { name, keeps_admin })?)
+    Ok(node.changes.apply(
+        &SchemaChange::DropUser { name, keeps_admin },
+        &request.actor(),
+    )?)
 }
 
 pub(crate) fn set_password(
@@ -222,11 +226,14 @@ pub(crate) fn store_password(
     name: String,
 ) -> Result<ApiResponse> {
     let hash = hash_new_password(request)?;
-    node.changes.apply(&SchemaChange::SetPassword {
-        name,
-        hash,
-        expected_hash: None,
-    })?;
+    node.changes.apply(
+        &SchemaChange::SetPassword {
+            name,
+            hash,
+            expected_hash: None,
+        },
+        &request.actor(),
+    )?;
     Ok(ApiResponse::no_content())
 }
 
@@ -286,13 +293,16 @@ fn find_member(
     })
 }
 
-fn store_permissions(node: &Management, user: User) -> Result<()> {
-    node.apply(OrganizationChange::SetUserPermissions {
-        user: user.name,
-        id: user.given_id,
-        permissions: user.permissions,
-        login: None,
-    })
+fn store_permissions(node: &Management, request: &ApiRequest, user: User) -> Result<()> {
+    node.apply(
+        OrganizationChange::SetUserPermissions {
+            user: user.name,
+            id: user.given_id,
+            permissions: user.permissions,
+            login: None,
+        },
+        &request.actor(),
+    )
 }
 
 pub(crate) fn add_role(
@@ -309,7 +319,7 @@ pub(crate) fn add_role(
         .filter(|permission| !user.permissions.contains(permission));
     let missing: Vec<Permission> = missing.collect();
     user.permissions.extend(missing);
-    store_permissions(node, user)?;
+    store_permissions(node, request, user)?;
     Ok(ApiResponse::created(json))
 }
 
@@ -333,6 +343,6 @@ pub(crate) fn remove_role(
     }
     user.permissions
         .retain(|granted| !role.permissions().any(|permission| permission == *granted));
-    store_permissions(node, user)?;
+    store_permissions(node, request, user)?;
     Ok(ApiResponse::no_content())
 }

@@ -231,6 +231,55 @@ impl Identity {
         self.can_use_policy(action, &bucket.database.name, Some(&bucket.policy.name))
     }
 
+    /// Returns true for a token, and for a 1.x account of InfluxDB 2.x. Devices get these, so their right to write only
+    /// adds points, while that of a user also removes them, as in InfluxDB 1.x.
+    #[must_use]
+    pub fn is_token_or_account(&self, schema: &Schema) -> bool {
+        !self.is_admin() && (self.token_id().is_some() || self.is_login_for_v1_clients(schema))
+    }
+
+    /// The right that is missing to remove points of a policy, or for `None` to remove anything from the whole database.
+    /// The identity must have been refreshed under the same lock.
+    #[must_use]
+    pub fn missing_right_to_remove(
+        &self,
+        database: &str,
+        policy: Option<&str>,
+        schema: &Schema,
+    ) -> Option<Action> {
+        let allows = |identity: &Self, action| match policy {
+            Some(_) => identity.can_use_policy(action, database, policy),
+            None => identity.can_use_database(action, database),
+        };
+        if !allows(self, Action::Write) {
+            return Some(Action::Write);
+        }
+
+        let may_remove = !self.is_token_or_account(schema)
+            || allows(self, Action::Read)
+            || self
+                .without_shared_account(schema)
+                .is_some_and(|user| allows(&user, Action::Write));
+        (!may_remove).then_some(Action::Read)
+    }
+
+    /// The user alone, if the name and the password are also those of a 1.x account.
+    fn without_shared_account(&self, schema: &Schema) -> Option<Self> {
+        let Login::SharedPassword { .. } = self.login()? else {
+            return None;
+        };
+        let user = schema.user(self.name()?).ok()?;
+        let user = AuthenticatedUser::for_user(user, Login::Password, schema);
+        Some(Self::User(Arc::new(user)))
+    }
+
+    /// Returns true if a permission names this very bucket by its id.
+    #[must_use]
+    pub fn has_right_by_id(&self, action: Action, bucket: &Bucket<'_>) -> bool {
+        matches!(self, Identity::User(user)
+            if user.rights.has_policy(action, &bucket.database.name, Some(&bucket.policy.name)))
+    }
+
     /// Finds a bucket by its id or name, provided that the current rights allow the action on its points.
     #[must_use]
     pub fn find_bucket<'a>(

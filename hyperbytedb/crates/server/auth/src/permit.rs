@@ -64,6 +64,7 @@ impl Permit {
         }
         let database = names.database;
         authorize_statement(&identity, statement, database)?;
+        check_right_to_remove(&identity, statement, database, schema)?;
         let pins = if lists_readable_databases(statement) {
             let databases = user.privileges.keys();
             databases.map(|name| schema.pin(name)).collect()
@@ -112,13 +113,9 @@ impl Permit {
         let Some(builder) = ScopeBuilder::for_statement(identity, statement, names, schema) else {
             return Ok(None);
         };
-        let scope = builder.build(statement).map_err(|(action, name)| {
-            let privilege = match action {
-                Action::Read => format!("READ on {name}"),
-                Action::Write => format!("WRITE on {name}"),
-            };
-            Forbidden::statement(identity, statement, privilege)
-        })?;
+        let scope = builder
+            .build(statement)
+            .map_err(|(action, name)| missing_privilege(identity, statement, action, &name))?;
         let databases = scope.buckets.iter().map(|(_, database, _)| database);
         let pins = databases
             .chain(&scope.databases)
@@ -149,6 +146,38 @@ impl Permit {
         }
         Ok(())
     }
+}
+
+/// Checks the statements for which a user needs only the right to write, although they remove something.
+fn check_right_to_remove(
+    identity: &Identity,
+    statement: &Statement,
+    database: &str,
+    schema: &Schema,
+) -> Result<(), Forbidden> {
+    let database = match statement {
+        Statement::Delete(_) | Statement::DropSeries(_) => database,
+        Statement::DropContinuousQuery { database, .. } => database,
+        _ => return Ok(()),
+    };
+
+    match identity.missing_right_to_remove(database, None, schema) {
+        Some(action) => Err(missing_privilege(identity, statement, action, database)),
+        None => Ok(()),
+    }
+}
+
+fn missing_privilege(
+    identity: &Identity,
+    statement: &Statement,
+    action: Action,
+    name: &str,
+) -> Forbidden {
+    let privilege = match action {
+        Action::Read => format!("READ on {name}"),
+        Action::Write => format!("WRITE on {name}"),
+    };
+    Forbidden::statement(identity, statement, privilege)
 }
 
 /// Some `SHOW` statements list the contents of every database that the user may read.

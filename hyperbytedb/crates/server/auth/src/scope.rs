@@ -238,7 +238,7 @@ impl<'a> ScopeBuilder<'a> {
             .collect()
     }
 
-    /// Each bucket that a source stands for must be writable. The sources in one database stay in one statement, so that
+    /// The identity must be allowed to remove points from each bucket that a source stands for. The sources in one database stay in one statement, so that
     /// a condition that is invalid for one of them deletes from none.
     fn split_delete(
         &mut self,
@@ -249,7 +249,10 @@ impl<'a> ScopeBuilder<'a> {
         let unchanged = || vec![(database.to_string(), into_statement(delete.clone()))];
         let is_mapped = self.names.uses_mappings
             && self.schema.mappings_for_database(database).next().is_some();
-        if !is_mapped && !self.needs_default_bucket && self.identity.can_write(database) {
+        let missing_on_database =
+            self.identity
+                .missing_right_to_remove(database, None, self.schema);
+        if !is_mapped && !self.needs_default_bucket && missing_on_database.is_none() {
             self.scope.databases.insert(database.to_string());
             return Ok(unchanged());
         }
@@ -277,8 +280,12 @@ impl<'a> ScopeBuilder<'a> {
             }
 
             for bucket in buckets {
-                if !self.identity.can_use_bucket(Action::Write, &bucket) {
-                    return Err(denied());
+                let policy = Some(bucket.policy.name.as_str());
+                let identity = self.identity;
+                if let Some(action) =
+                    identity.missing_right_to_remove(&bucket.database.name, policy, self.schema)
+                {
+                    return Err((action, database.to_string()));
                 }
                 self.pin(&bucket);
                 let source = Measurement {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use change_log::Actor;
 use config::client_configs::{self, ClientConfig, ClientConfigs};
 use config::influxdb2::INIT_PREFIX;
 use replication::{ReplicationError, SchemaChanger};
@@ -109,8 +110,9 @@ impl V2Setup {
         let owned_engine = engine.clone();
         let changes = changes.clone();
         // These variables have turned authentication on already.
-        let task =
-            tokio::task::spawn_blocking(move || set_up(setup, &owned_engine, &changes, || Ok(())));
+        let task = tokio::task::spawn_blocking(move || {
+            set_up(setup, &owned_engine, &changes, &Actor::Node, || Ok(()))
+        });
         let outcome = task.await;
         let outcome = outcome.map_err(|error| ReplicationError::Rejected(error.to_string()))??;
         tracing::info!("first start: created the admin, the operator token and the bucket");

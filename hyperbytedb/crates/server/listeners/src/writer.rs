@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use auth::Identity;
+use change_log::Actor;
 use daemon::throttle::{CauseThrottle, WarningThrottle};
 use listener_formats::SenderRows;
 use points::Batch;
@@ -152,7 +153,8 @@ impl BatchWriter {
     async fn store(&self, batch: Batch) -> Result<(), WriteError> {
         if let Some(change) = self.missing_schema() {
             let schema_changer = self.backend.schema_changer.clone();
-            let task = tokio::task::spawn_blocking(move || schema_changer.apply(&change));
+            let task =
+                tokio::task::spawn_blocking(move || schema_changer.apply(&change, &Actor::Node));
             task.await.map_err(|_| WriteError::Interrupted)??;
         }
         let Destination {

@@ -14,6 +14,7 @@ mod users;
 
 use std::sync::Arc;
 
+use change_log::Actor;
 use migration_protocol::{
     COPY_USER, CloseRequest, MigrationStatus, Removal, SourceDatabase, SourceTask, StatusRequest,
     SyncRequest, SyncResponse, is_older,
@@ -43,13 +44,13 @@ struct SchemaPlan {
     pending_removals: Vec<Removal>,
 }
 
-/// Handles the requests of `hyperbytedb migrate` and `hyperbytedb shadow`. All methods block.
-#[derive(Clone)]
+/// Handles one request of `hyperbytedb migrate` or `hyperbytedb shadow`. All methods block.
 pub struct MigrationService {
     engine: Arc<Engine>,
     cluster: Option<Arc<Cluster>>,
     schema_changer: SchemaChanger,
     securing: Securing,
+    actor: Actor,
 }
 
 impl MigrationService {
@@ -59,12 +60,14 @@ impl MigrationService {
         cluster: Option<Arc<Cluster>>,
         schema_changer: SchemaChanger,
         securing: Securing,
+        actor: Actor,
     ) -> Self {
         Self {
             engine,
             cluster,
             schema_changer,
             securing,
+            actor,
         }
     }
 
@@ -308,7 +311,9 @@ impl MigrationService {
                 (None, Err(error)) => response
                     .notes
                     .push(format!("secret {name:?} stays behind: {error}")),
-                (None, Ok(_)) => self.schema_changer.apply(&SchemaChange::Secret(change))?,
+                (None, Ok(_)) => self
+                    .schema_changer
+                    .apply(&SchemaChange::Secret(change), &self.actor)?,
             }
         }
         Ok(response)
@@ -350,7 +355,7 @@ impl MigrationService {
 
         // This comes first, so that no failure leaves a finished migration on an open node.
         if request.is_from_v2 {
-            self.securing.secure(OwnPoints::NotMigrated)?;
+            self.securing.secure(OwnPoints::NotMigrated, &self.actor)?;
         }
         self.apply_step(MigrationStep::Close {
             is_finished: request.is_finished,
@@ -362,7 +367,8 @@ impl MigrationService {
     /// # Errors
     /// When it conflicts with the state of the migration, or the cluster cannot agree on it.
     pub fn apply_step(&self, step: MigrationStep) -> Result<(), ReplicationError> {
-        self.schema_changer.apply(&SchemaChange::Migration(step))
+        self.schema_changer
+            .apply(&SchemaChange::Migration(step), &self.actor)
     }
 
     /// A run compares with this node only, so it cannot remove a copied point that is still on its way here.

@@ -4,6 +4,7 @@ use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use change_log::{Actor, PendingChange};
 use proto::error::{CODE_HEADER, NOT_CHANGED};
 use proto::member::Duty;
 use proto::v1::{self, ProposeRequest};
@@ -68,16 +69,28 @@ impl SchemaChanger {
         }
     }
 
-    /// Applies a change. When this returns, this node has applied it. Blocks the calling thread.
+    /// Applies a change, and logs it as that of `actor`. When this returns, this node has applied it. Blocks the calling
+    /// thread.
     ///
     /// # Errors
     /// When the schema rejects the change, or the cluster cannot agree on it now.
-    pub fn apply(&self, change: &SchemaChange) -> Result<(), ReplicationError> {
+    pub fn apply(&self, change: &SchemaChange, actor: &Actor) -> Result<(), ReplicationError> {
         self.check_not_detached()?;
-        match &self.cluster {
+        let pending = PendingChange::begin(change, actor, &self.engine, self.is_clustered());
+
+        let result = match &self.cluster {
             Some(cluster) => block_on(cluster.propose(change, &self.pins)),
-            None => Ok(self.engine.apply_change_pinned(change, &self.pins)?),
+            None => self
+                .engine
+                .apply_change_pinned(change, &self.pins)
+                .map_err(ReplicationError::from),
+        };
+
+        if let Some(pending) = pending {
+            let may_apply_later = matches!(result, Err(ReplicationError::OutcomeUnknown(_)));
+            pending.end(&result, may_apply_later, &self.engine);
         }
+        result
     }
 
     /// # Errors
@@ -100,12 +113,13 @@ impl SchemaChanger {
         &self,
         name: String,
         policy: Option<(String, PolicyChange)>,
+        actor: &Actor,
     ) -> Result<(), ReplicationError> {
         // With a majority the change is proposed as usual, since another node may just have dropped the database.
         if self.has_database(&name, policy.as_ref()) && self.catch_up().is_err() {
             return Ok(());
         }
-        self.apply(&SchemaChange::CreateDatabase { name, policy })
+        self.apply(&SchemaChange::CreateDatabase { name, policy }, actor)
     }
 
     /// Returns true if a `CREATE DATABASE` would change nothing in this node's copy of the cluster's schema.

@@ -5,6 +5,7 @@
 //! drops the original. The login works throughout. If the move is interrupted, both remain until it is repeated or
 //! the login is changed.
 
+use change_log::Actor;
 use replication::{ReplicationError, SchemaChanger};
 use storage::migration::Ownership;
 use storage::{Engine, OrganizationChange, Privilege, Schema, SchemaChange, User};
@@ -30,6 +31,7 @@ pub fn free_name(
     name: &str,
     engine: &Engine,
     changes: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), ReplicationError> {
     let find = || engine.with_schema(|schema| find_login(name, schema).cloned());
     if find().is_some() {
@@ -52,14 +54,14 @@ pub fn free_name(
             .any(|copy| copy.hash == original.hash && copy.login == original.login)
     });
     if !has_current_copy {
-        drop_copies(&original, engine, changes)?;
-        let copy = create_copy(&original, engine, changes)?;
+        drop_copies(&original, engine, changes, actor)?;
+        let copy = create_copy(&original, engine, changes, actor)?;
         if find().as_ref() != Some(&original) {
-            drop_user(copy, changes)?;
+            drop_user(copy, changes, actor)?;
             return Err(refusal("has just been changed: try again"));
         }
     }
-    drop_user(original.name, changes)
+    drop_user(original.name, changes, actor)
 }
 
 /// Drops what an interrupted move has left of a login, so that a change of the login leaves no way in.
@@ -70,6 +72,7 @@ pub fn drop_copies(
     login: &User,
     engine: &Engine,
     changes: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), ReplicationError> {
     let names: Vec<String> = engine.with_schema(|schema| {
         copies(login, schema)
@@ -78,7 +81,7 @@ pub fn drop_copies(
     });
     names
         .into_iter()
-        .try_for_each(|name| drop_user(name, changes))
+        .try_for_each(|name| drop_user(name, changes, actor))
 }
 
 fn find_login<'a>(name: &str, schema: &'a Schema) -> Option<&'a User> {
@@ -117,27 +120,35 @@ fn create_copy(
     original: &User,
     engine: &Engine,
     changes: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<String, ReplicationError> {
     let name = engine.with_schema(|schema| unused_name(&original.name, schema));
-    changes.apply(&SchemaChange::CreateUser {
-        name: name.clone(),
-        hash: original.hash.clone(),
-        admin: false,
-    })?;
-    changes.apply(&SchemaChange::Organization(
-        OrganizationChange::SetUserPermissions {
+    changes.apply(
+        &SchemaChange::CreateUser {
+            name: name.clone(),
+            hash: original.hash.clone(),
+            admin: false,
+        },
+        actor,
+    )?;
+    changes.apply(
+        &SchemaChange::Organization(OrganizationChange::SetUserPermissions {
             user: name.clone(),
             id: Some(original.id()),
             permissions: original.permissions.clone(),
             login: original.login.clone(),
-        },
-    ))?;
+        }),
+        actor,
+    )?;
     Ok(name)
 }
 
-fn drop_user(name: String, changes: &SchemaChanger) -> Result<(), ReplicationError> {
-    changes.apply(&SchemaChange::DropUser {
-        name,
-        keeps_admin: true,
-    })
+fn drop_user(name: String, changes: &SchemaChanger, actor: &Actor) -> Result<(), ReplicationError> {
+    changes.apply(
+        &SchemaChange::DropUser {
+            name,
+            keeps_admin: true,
+        },
+        actor,
+    )
 }

@@ -1,6 +1,7 @@
 //! The first set-up of InfluxDB 2.x, and the names of its buckets.
 
 use auth::{generate_id, generate_token, hash_password, hash_token};
+use change_log::Actor;
 use replication::{ReplicationError, SchemaChanger};
 use storage::{
     BucketLabel, DEFAULT_POLICY, Engine, NewBucket, OrganizationChange, Permission, PolicyChange,
@@ -85,6 +86,7 @@ pub fn set_up(
     setup: Setup,
     engine: &Engine,
     changes: &SchemaChanger,
+    actor: &Actor,
     before_change: impl FnOnce() -> Result<(), ReplicationError>,
 ) -> Result<SetupOutcome, ReplicationError> {
     let text = setup.token.unwrap_or_else(generate_token);
@@ -126,7 +128,7 @@ pub fn set_up(
     };
     engine.check_change(&change)?;
     before_change()?;
-    changes.apply(&SchemaChange::Organization(change))?;
+    changes.apply(&SchemaChange::Organization(change), actor)?;
 
     Ok(SetupOutcome {
         token: text,

@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 
+use change_log::Actor;
 use replication::{ReplicationError, SchemaChanger};
 use storage::{Engine, SchemaChange};
 
@@ -81,13 +82,13 @@ impl Securing {
     ///
     /// # Errors
     /// When there is a [`Securing::refusal`], or the cluster cannot agree on the change now.
-    pub fn secure(&self, own_points: OwnPoints) -> Result<(), ReplicationError> {
+    pub fn secure(&self, own_points: OwnPoints, actor: &Actor) -> Result<(), ReplicationError> {
         if let Some(refusal) = self.refusal(own_points) {
             return Err(ReplicationError::Rejected(refusal.to_string()));
         }
 
         if self.changes_access() {
-            self.changes.apply(&SchemaChange::Secure)
+            self.changes.apply(&SchemaChange::Secure, actor)
         } else {
             Ok(self.engine.mark_secured()?)
         }

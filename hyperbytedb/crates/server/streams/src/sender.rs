@@ -6,6 +6,7 @@
 
 use std::time::{Duration, Instant};
 
+use change_log::Actor;
 use http_common::write_response::WriteOutcome;
 use storage::{
     Engine, Refusals, RefusedSpans, Remote, SchemaChange, StorageError, Stream, StreamChange,
@@ -523,7 +524,9 @@ impl Sender {
             revision: self.stream.revision,
             progress: Box::new(self.progress.clone()),
         };
-        self.service.changes.apply(&SchemaChange::Stream(change))?;
+        self.service
+            .changes
+            .apply(&SchemaChange::Stream(change), &Actor::Node)?;
         self.stream.progress.clone_from(&self.progress);
         Ok(())
     }

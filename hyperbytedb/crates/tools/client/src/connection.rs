@@ -25,7 +25,7 @@ use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use url::Url;
 
-pub use self::credentials::FIRST_ADMIN_ADVICE;
+pub use self::credentials::{FIRST_ADMIN_ADVICE, is_destructive};
 pub use self::not_found::is_from_node;
 pub use self::streaming::{StreamingError, StreamingRequest};
 use super::body_limit::{TOO_LARGE, proxy_limit_message};

@@ -11,12 +11,14 @@ use std::process::ExitCode;
 use client::connection::{Connection, ConnectionError};
 use client::login;
 use client::output::{CommandError, print, warn};
+use client::server_url::parse_database_url;
 use import::InfluxImport;
+use url::Url;
 
 use crate::flux::{FluxClient, FluxFormat};
 use crate::go_flags::{FlagError, FlagKind, GoFlags, environment_variable};
 use crate::password::read_password;
-use crate::shell::{Shell, ShellCommand, ShellSettings, run_prompt, split_script};
+use crate::shell::{Shell, ShellSettings, run_prompt, split_lines, split_script};
 
 const FLAGS: [(&str, FlagKind); 22] = [
     ("host", FlagKind::Value),
@@ -59,7 +61,7 @@ const INFLUXQL_FLAGS: [&str; 6] = [
 const ADDRESS_FLAGS: [&str; 4] = ["host", "port", "ssl", "path-prefix"];
 
 const USAGE: &str = "Usage of influx, as provided by HyperbyteDB:
-  -host NAME, -port NUMBER    the node to connect to (default: that of `hyperbytedb login`, or localhost, 8086)
+  -host NAME, -port NUMBER    the node to connect to (default: HYPERBYTEDB_URL, the saved address, or localhost, 8086)
   -path-prefix PATH           the path under which a proxy serves the node
   -socket PATH                connect through this Unix socket
   -ssl                        use HTTPS; SSL_CERT_FILE may name the certificates to trust
@@ -161,7 +163,7 @@ impl InfluxCommand {
         let flags = &self.flags;
         let mut connection = self.connection;
         if !names_address(flags)
-            && let Some(url) = login::take_address()?
+            && let Some(url) = preferred_address()?
         {
             connection = connection.with_url(url);
         }
@@ -202,11 +204,26 @@ impl InfluxCommand {
     }
 }
 
+/// The address that takes the place of the default one.
+fn preferred_address() -> Result<Option<Url>, CommandError> {
+    match address_from_variable()? {
+        Some(url) => Ok(Some(url)),
+        None => Ok(login::take_address()?),
+    }
+}
+
+/// The node that the other commands act on. Ignoring it would send a delete to a node that nothing has named.
+fn address_from_variable() -> Result<Option<Url>, CommandError> {
+    let url = environment_variable("HYPERBYTEDB_URL").map(|text| parse_database_url(&text));
+    Ok(url
+        .transpose()
+        .map_err(|error| format!("HYPERBYTEDB_URL: {error}"))?)
+}
+
 /// Runs the lines of `script`. Without one, reads standard input, or opens a prompt if that is a terminal.
 fn run_shell(mut shell: Shell, script: Option<&str>) -> Result<(), CommandError> {
     if let Some(script) = script {
-        let lines = script.split('\n').filter(|line| !line.trim().is_empty());
-        shell.run_script(lines.map(ShellCommand::parse))?;
+        shell.run_script(split_lines(script))?;
     } else if io::stdin().is_terminal() {
         run_prompt(shell)?;
     } else {

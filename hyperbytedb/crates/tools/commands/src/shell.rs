@@ -24,11 +24,12 @@ use client::retry::Repetition;
 use client::rows::query_rows_with;
 use client::server_url::parse_database_url;
 use hyper::Method;
-use influxql::quote_ident;
+use influxql::{ParseError, quote_ident};
 use url::form_urlencoded::Serializer;
 
 use self::columns::align_columns;
-pub(crate) use self::command::{ShellCommand, split_script};
+use self::command::ShellCommand;
+pub(crate) use self::command::{split_lines, split_script};
 use self::deletes::check_for_selected_policy;
 use self::printer::ResultPrinter;
 pub(crate) use self::prompt::run_prompt;
@@ -92,6 +93,12 @@ pub(crate) enum ShellError {
          from that alone, run `{0}`"
     )]
     WideDelete(String),
+    /// Holds the error of a line that may be the rest of a delete.
+    #[error(
+        "error parsing query: {0}; nothing was run, because -execute runs each line by itself, and one of them removes \
+         something. Put each statement on one line"
+    )]
+    SplitDelete(ParseError),
     /// One of the shell's own commands is malformed, or cannot run here.
     #[error("{0}")]
     Usage(&'static str),

@@ -21,19 +21,28 @@ impl ErrorKind {
 }
 
 impl HttpError {
+    /// Returns true if the client is known, but not allowed what it has asked for.
+    #[must_use]
+    pub fn is_missing_right(&self) -> bool {
+        matches!(
+            self,
+            HttpError::Auth(AuthError::AdminRequired { .. } | AuthError::FirstAdminMustBeLocal)
+                | HttpError::Forbidden(_)
+                | HttpError::ForgedReplicationHeader(_)
+                | HttpError::Flux(FluxError::Forbidden(_))
+                | HttpError::Sql(SqlError::Forbidden(_))
+                | HttpError::V2(ApiError {
+                    code: ErrorCode::Forbidden | ErrorCode::Unauthorized,
+                    ..
+                })
+                | HttpError::Write(WriteError::Forbidden(_))
+        )
+    }
+
     /// Names the limit or check that rejected the request. Used as the `reason` label of the rejection metric.
     pub(super) fn rejection_reason(&self) -> Option<&'static str> {
         Some(match self {
-            HttpError::Auth(AuthError::AdminRequired { .. } | AuthError::FirstAdminMustBeLocal)
-            | HttpError::Forbidden(_)
-            | HttpError::ForgedReplicationHeader(_)
-            | HttpError::Flux(FluxError::Forbidden(_))
-            | HttpError::Sql(SqlError::Forbidden(_))
-            | HttpError::V2(ApiError {
-                code: ErrorCode::Forbidden | ErrorCode::Unauthorized,
-                ..
-            })
-            | HttpError::Write(WriteError::Forbidden(_)) => "privileges",
+            _ if self.is_missing_right() => "privileges",
             HttpError::Auth(_) => "credentials",
             HttpError::Origin(_) => "origin",
             HttpError::Head(HeadError::Timeout(_)) => "head_too_slow",

@@ -50,6 +50,7 @@ const SEPARATE_DIRECTORIES: &str =
     "HyperbyteDB uses its own directories; `hyperbytedb migrate` copies InfluxDB's data into them";
 const AUTOMATIC: &str = "this is automatic";
 const SEE_DEBUG_LOG: &str = "logging.level = \"debug\" logs each request";
+const SEE_STATEMENTS: &str = "the log has each change and each slow statement, and GET /api/v1/statements sums up the others";
 const SEE_METRICS: &str = "use GET /metrics or SHOW STATS";
 
 /// A section, a key and its rule. The key `*` matches any other key of its section.
@@ -77,7 +78,7 @@ const GENERAL_RULES: &[Rule] = &[
     ("meta", "pprof-enabled", Ignored("pprof is not available")),
     ("meta", "lease-duration", Ignored("not needed")),
     ("meta", "retention-autocreate", UnsupportedUnless("true")),
-    ("meta", "logging-enabled", Ignored(SEE_DEBUG_LOG)),
+    ("meta", "logging-enabled", Ignored(SEE_STATEMENTS)),
     ("data", "dir", Ignored(SEPARATE_DIRECTORIES)),
     ("data", "wal-dir", Ignored(SEPARATE_DIRECTORIES)),
     (
@@ -133,7 +134,7 @@ const GENERAL_RULES: &[Rule] = &[
         "index-version",
         Ignored("there is only one index type"),
     ),
-    ("data", "query-log-enabled", Ignored(SEE_DEBUG_LOG)),
+    ("data", "query-log-enabled", Ignored(SEE_STATEMENTS)),
     ("data", "trace-logging-enabled", Ignored(SEE_DEBUG_LOG)),
     ("data", "cache-snapshot-memory-size", Ignored(AUTOMATIC)),
     (
@@ -359,7 +360,7 @@ const GENERAL_RULES: &[Rule] = &[
         MapsTo("logging.access_log_writes", Negated),
     ),
     ("http", "write-tracing", Ignored(SEE_DEBUG_LOG)),
-    ("http", "flux-log-enabled", Ignored(SEE_DEBUG_LOG)),
+    ("http", "flux-log-enabled", Ignored(SEE_STATEMENTS)),
     (
         "http",
         "access-log-path",

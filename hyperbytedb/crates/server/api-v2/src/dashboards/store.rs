@@ -9,6 +9,7 @@
 use std::sync::Arc;
 
 use auth::Identity;
+use change_log::Actor;
 use dashboards::{Dashboard, SpareVariables, Template};
 use parking_lot::{Mutex, MutexGuard};
 use points::{Batch, FieldColumn, Strings, Table, TagSet, TimeSpan, Values};
@@ -293,7 +294,7 @@ impl DashboardStore {
                 policy: Some((DEFAULT_POLICY.to_string(), forever)),
             },
         };
-        Ok(self.changes.apply(&change)?)
+        Ok(self.changes.apply(&change, &Actor::Node)?)
     }
 }
 
@@ -314,7 +315,7 @@ impl Writer<'_> {
         )
     }
 
-    pub fn delete(&self, key: PointKey) -> Result<(), ApiError> {
+    pub fn delete(&self, key: PointKey, actor: &Actor) -> Result<(), ApiError> {
         // No filter selects only the series of a stray point, so the marker overwrites it.
         let Some(id) = key.proper_id(POINT_TIME_NS) else {
             return self.write(MEASUREMENT, key, DELETED_MARKER.as_bytes());
@@ -326,14 +327,17 @@ impl Writer<'_> {
         };
         self.write(MEASUREMENT, marker, DELETED_MARKER.as_bytes())?;
 
-        Ok(self.store.changes.apply(&SchemaChange::Delete {
-            database: system_databases::DASHBOARDS.to_string(),
-            policy: Some(DEFAULT_POLICY.to_string()),
-            measurements: MeasurementScope::One(MEASUREMENT.to_string()),
-            series: SeriesPredicate::Equal(ID_TAG.to_string(), id.to_string()),
-            min_time: POINT_TIME_NS,
-            max_time: POINT_TIME_NS,
-        })?)
+        Ok(self.store.changes.apply(
+            &SchemaChange::Delete {
+                database: system_databases::DASHBOARDS.to_string(),
+                policy: Some(DEFAULT_POLICY.to_string()),
+                measurements: MeasurementScope::One(MEASUREMENT.to_string()),
+                series: SeriesPredicate::Equal(ID_TAG.to_string(), id.to_string()),
+                min_time: POINT_TIME_NS,
+                max_time: POINT_TIME_NS,
+            },
+            actor,
+        )?)
     }
 
     fn write(&self, measurement: &str, key: PointKey, json: &[u8]) -> Result<(), ApiError> {

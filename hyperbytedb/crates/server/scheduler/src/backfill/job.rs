@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use change_log::Actor;
 use services::statements::backfills;
 use storage::{Backfill, BackfillState, BackfillStep, Schema, Version};
 
@@ -83,7 +84,7 @@ impl BackfillJob {
             created: backfill.created,
             progress: backfill.progress,
         };
-        let saved = backfills::apply_step(database, query, step, &context.changes);
+        let saved = backfills::apply_step(database, query, step, &context.changes, &Actor::Node);
         saved
             .inspect_err(|error| tracing::warn!(database, query, %error, "cannot save the progress of a backfill"))
             .is_ok()

@@ -1,5 +1,6 @@
 //! Turns the end of a run into its record, and stores and logs that.
 
+use change_log::Actor;
 use storage::{AlertReport, FinishedRun, ResourceId, RunReport, TaskChange};
 
 use super::runner::{Execution, PlannedRun, RunCause};
@@ -76,7 +77,13 @@ pub fn save(task: ResourceId, mut run: FinishedRun, completes: bool, context: &J
         completed_ns: completes.then_some(run.scheduled_for_ns),
         runs: vec![run],
     };
-    let saved = apply(task.0, change, &context.engine, &context.changes);
+    let saved = apply(
+        task.0,
+        change,
+        &context.engine,
+        &context.changes,
+        &Actor::Node,
+    );
     saved
         .inspect_err(|error| tracing::warn!(%task, %error, "cannot save the run of a task; it may be repeated"))
         .is_ok()

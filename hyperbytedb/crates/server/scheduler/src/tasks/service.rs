@@ -13,6 +13,7 @@ use std::cell::LazyCell;
 use std::sync::Arc;
 
 use auth::{Authenticator, Identity, generate_id};
+use change_log::Actor;
 use flux::Access;
 use replication::{ReplicationError, SchemaChanger};
 use services::statements::{FluxError, NotificationSettings, QueryService, check_secret_right};
@@ -151,11 +152,11 @@ impl TaskService {
         })
     }
 
-    /// Creates a task that runs with the rights of `identity`. It is active unless `patch` says otherwise.
+    /// Creates a task that runs with the rights of `actor`. It is active unless `patch` says otherwise.
     ///
     /// # Errors
     /// When the script is missing or invalid, or there are too many tasks.
-    pub fn create(&self, identity: &Identity, mut patch: TaskPatch) -> Result<Task, TaskError> {
+    pub fn create(&self, actor: &Actor, mut patch: TaskPatch) -> Result<Task, TaskError> {
         let blank = TaskDefinition {
             flux: String::new(),
             name: String::new(),
@@ -169,30 +170,25 @@ impl TaskService {
         let id = generate_id().0;
         let created_ns = self.current_second_ns();
         let change = TaskChange::Create {
-            definition: self.apply_patch(blank, identity, patch)?,
+            definition: self.apply_patch(blank, actor.identity(), patch)?,
             created_ns,
             latest_completed_ns: created_ns,
         };
-        self.apply(id, change)?;
+        self.apply(id, change, actor)?;
         self.get(id)
     }
 
-    /// Changes a task. It keeps its owner, unless `identity` gives it a new script or asks to take it over.
+    /// Changes a task. It keeps its owner, unless `actor` gives it a new script or asks to take it over.
     ///
     /// # Errors
     /// When the result is invalid, or the task has changed since it was read.
-    pub fn update(
-        &self,
-        identity: &Identity,
-        task: Task,
-        patch: TaskPatch,
-    ) -> Result<Task, TaskError> {
+    pub fn update(&self, actor: &Actor, task: Task, patch: TaskPatch) -> Result<Task, TaskError> {
         let change = TaskChange::Update {
-            definition: self.apply_patch(task.definition, identity, patch)?,
+            definition: self.apply_patch(task.definition, actor.identity(), patch)?,
             revision: task.revision,
             updated_ns: self.current_second_ns(),
         };
-        self.apply(task.id, change)?;
+        self.apply(task.id, change, actor)?;
         self.get(task.id)
     }
 
@@ -200,21 +196,21 @@ impl TaskService {
     ///
     /// # Errors
     /// When there is no such task.
-    pub fn delete(&self, id: u64) -> Result<(), TaskError> {
-        Ok(self.apply(id, TaskChange::Drop)?)
+    pub fn delete(&self, actor: &Actor, id: u64) -> Result<(), TaskError> {
+        Ok(self.apply(id, TaskChange::Drop, actor)?)
     }
 
-    /// Requests a run in which `now()` is `scheduled_for_ns`, by default the present. It has the rights that `identity`
+    /// Requests a run in which `now()` is `scheduled_for_ns`, by default the present. It has the rights that `actor`
     /// shares with the task's owner.
     ///
     /// For an alert, the default is the present minus the offset. A later state would cancel the runs that still wait
     /// for their offset.
     ///
     /// # Errors
-    /// When the task or the scheduler is off, `identity` lacks a right, or too many runs are waiting.
+    /// When the task or the scheduler is off, `actor` lacks a right, or too many runs are waiting.
     pub fn request_run(
         &self,
-        identity: &Identity,
+        actor: &Actor,
         task: &Task,
         scheduled_for_ns: Option<i64>,
     ) -> Result<RequestedRun, TaskError> {
@@ -225,6 +221,7 @@ impl TaskService {
             return Err(TaskError::Inactive);
         }
 
+        let identity = actor.identity();
         let features = TaskFeatures::find(&task.definition.flux);
         let delay_ns = if features.alerts {
             task.definition.offset_ns.max(0)
@@ -245,7 +242,7 @@ impl TaskService {
         if features.reads_secrets {
             check_secret_right(identity)?;
         }
-        self.apply(task.id, TaskChange::RequestRun(run.clone()))?;
+        self.apply(task.id, TaskChange::RequestRun(run.clone()), actor)?;
         Ok(run)
     }
 
@@ -253,7 +250,12 @@ impl TaskService {
     ///
     /// # Errors
     /// When the cluster cannot agree on the change now.
-    pub fn cancel_run(&self, task_id: u64, run: &RequestedRun) -> Result<(), TaskError> {
+    pub fn cancel_run(
+        &self,
+        actor: &Actor,
+        task_id: u64,
+        run: &RequestedRun,
+    ) -> Result<(), TaskError> {
         let now_ns = self.engine.now_ns();
         let run = FinishedRun {
             id: run.id,
@@ -270,11 +272,11 @@ impl TaskService {
             runs: vec![run],
             completed_ns: None,
         };
-        Ok(self.apply(task_id, change)?)
+        Ok(self.apply(task_id, change, actor)?)
     }
 
-    fn apply(&self, id: u64, change: TaskChange) -> Result<(), ReplicationError> {
-        apply(id, change, &self.engine, &self.changes)
+    fn apply(&self, id: u64, change: TaskChange, actor: &Actor) -> Result<(), ReplicationError> {
+        apply(id, change, &self.engine, &self.changes, actor)
     }
 
     /// InfluxDB's times of tasks are whole seconds.
@@ -411,11 +413,12 @@ pub(super) fn apply(
     change: TaskChange,
     engine: &Engine,
     changes: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), ReplicationError> {
     // A dry run on this node gives a typed error, whereas a cluster reports only its text.
     engine.with_schema(|schema| {
         let tasks = &schema.organization.tasks;
         change.apply(id, tasks.get(&id).cloned(), tasks.len())
     })?;
-    changes.apply(&SchemaChange::Task { id, change })
+    changes.apply(&SchemaChange::Task { id, change }, actor)
 }

@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
+use auth::Identity;
 use http_server::layers::RequestId;
 use http_server::metric_cache::LabelledMetrics;
 use influxql::ParseError;
@@ -49,6 +50,7 @@ pub struct StatementTracker<'a> {
     recorder: &'a StatementRecorder,
     statement: StatementText<'a>,
     request: Option<&'a RequestId>,
+    identity: &'a Identity,
     digest: StatementDigest,
     text: String,
     started: Instant,
@@ -77,6 +79,7 @@ impl StatementRecorder {
         &'a self,
         statement: StatementText<'a>,
         request: Option<&'a RequestId>,
+        identity: &'a Identity,
         started: Instant,
     ) -> StatementTracker<'a> {
         let (digest, text) = match statement {
@@ -93,6 +96,7 @@ impl StatementRecorder {
             recorder: self,
             statement,
             request,
+            identity,
             digest,
             text,
             started,
@@ -219,6 +223,8 @@ impl StatementTracker<'_> {
         tracing::warn!(
             id = self.request.map(|id| &*id.0),
             digest = %self.digest,
+            user = self.identity.name(),
+            token = self.identity.token_id().map(tracing::field::display),
             database,
             milliseconds = outcome.duration.as_secs_f64() * 1e3,
             rows = outcome.rows,
@@ -255,7 +261,7 @@ mod tests {
             Ok(query) => {
                 for statement in &query.statements {
                     let text = StatementText::InfluxQl(statement);
-                    let tracker = recorder.begin(text, None, Instant::now());
+                    let tracker = recorder.begin(text, None, &Identity::Server, Instant::now());
                     tracker.end("db", 1, 2, None);
                 }
             }

@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use auth::{Identity, authorize};
+use change_log::Actor;
 use influxql::ast::{CreateContinuousQuery, Expr, Query, Statement};
 use influxql::{parse_statement, quote_ident, split_condition};
 use points::calendar::rfc3339;
@@ -31,13 +32,14 @@ pub fn start(
     identity: &Identity,
     now: i64,
     schema_changer: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), QueryError> {
     let create = authorized_query(database, name, identity, schema_changer)?;
     let step = BackfillStep::Start {
         range: time_range(&create, condition, now)?,
         if_never_run: false,
     };
-    apply_step(database, name, step, schema_changer)
+    apply_step(database, name, step, schema_changer, actor)
 }
 
 /// Cancels the backfill of a continuous query.
@@ -49,9 +51,10 @@ pub fn kill(
     name: &str,
     identity: &Identity,
     schema_changer: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), QueryError> {
     authorized_query(database, name, identity, schema_changer)?;
-    apply_step(database, name, BackfillStep::Cancel, schema_changer)
+    apply_step(database, name, BackfillStep::Cancel, schema_changer, actor)
 }
 
 /// Returns a stored continuous query if the user would be allowed to run its `SELECT … INTO` directly. A backfill runs
@@ -152,12 +155,16 @@ pub fn apply_step(
     query: &str,
     step: BackfillStep,
     schema_changer: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), QueryError> {
-    Ok(schema_changer.apply(&SchemaChange::Backfill {
-        database: database.to_string(),
-        query: query.to_string(),
-        step,
-    })?)
+    Ok(schema_changer.apply(
+        &SchemaChange::Backfill {
+            database: database.to_string(),
+            query: query.to_string(),
+            step,
+        },
+        actor,
+    )?)
 }
 
 /// One table for each database with backfills that `identity` may see.

@@ -1,6 +1,7 @@
 //! `CREATE`, `DROP` and `SHOW CONTINUOUS QUERIES`. The crate `scheduler` runs the queries.
 
 use auth::{Identity, may_see_query};
+use change_log::Actor;
 use influxql::ast::{CreateContinuousQuery, SelectStatement, Statement};
 use influxql::{format_duration, parse_query, parse_statement, validate_continuous_select};
 use points::calendar::HOUR_NS;
@@ -37,6 +38,7 @@ pub fn create(
 ) -> Result<(), QueryError> {
     let now = schema_context.engine.now_ns();
     let schema_changer = schema_context.changes;
+    let actor = schema_context.actor;
     validate_continuous_select(&create.select)
         .map_err(|error| QueryError::Invalid(error.to_string()))?;
 
@@ -81,10 +83,13 @@ pub fn create(
         owner,
         created,
     };
-    schema_changer.apply(&SchemaChange::CreateContinuousQuery {
-        database: database.clone(),
-        query,
-    })?;
+    schema_changer.apply(
+        &SchemaChange::CreateContinuousQuery {
+            database: database.clone(),
+            query,
+        },
+        actor,
+    )?;
 
     let Some(range) = backfill else {
         return Ok(());
@@ -98,7 +103,7 @@ pub fn create(
         range,
         if_never_run: true,
     };
-    backfills::apply_step(&database, &name, step, schema_changer)
+    backfills::apply_step(&database, &name, step, schema_changer, actor)
 }
 
 /// Checks that the sources of a following query keep all points that a run reads: those of its interval, of the one
@@ -159,12 +164,16 @@ pub fn remove(
     database: &str,
     name: &str,
     schema_changer: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), QueryError> {
     schema_changer.resolve(|schema| check_not_pending(schema, database, name))?;
-    Ok(schema_changer.apply(&SchemaChange::DropContinuousQuery {
-        database: database.to_string(),
-        name: name.to_string(),
-    })?)
+    Ok(schema_changer.apply(
+        &SchemaChange::DropContinuousQuery {
+            database: database.to_string(),
+            name: name.to_string(),
+        },
+        actor,
+    )?)
 }
 
 fn check_not_pending(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {

@@ -3,40 +3,109 @@
 //! Tombstones and Raft entries keep patterns in the syntax of the `regex` crate, and know nothing of `_name`. Both are
 //! translated here, so that what is already stored keeps its meaning.
 
+mod keys;
 mod name_condition;
 mod predicate;
+mod request_policy;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use auth::deletes_from_default_bucket;
-use influxql::ast::{BinaryOp, DataType, DeleteSeries, Expr, MeasurementName, Source};
+use auth::{Permit, ScopedStatement, deletes_from_default_bucket};
+use influxql::ast::{DeleteSeries, Expr, MeasurementName, Source, Statement};
 use influxql::split_condition;
 use query::context::QueryContext;
 use query::error::QueryError;
-use query::system_names::MEASUREMENT_KEY;
 use regex::Regex;
 use replication::{Duty, ReplicationError, check_duty};
-use storage::{Engine, MeasurementScope, SchemaChange, SeriesPredicate, Table};
+use storage::{Engine, MeasurementScope, SchemaChange, SeriesPredicate, Table, TimeSpan};
 
+use self::keys::{check_keys_are_known, find_unknown_key, no_tag_error, refers_to_field};
 use self::name_condition::NameCondition;
 use self::predicate::{stored_pattern, to_predicate};
+use self::request_policy::NamedPolicies;
+pub(super) use self::request_policy::check_measurement_drop;
 use super::names::check_not_old_measurement;
 use super::schema::{SchemaContext, current_database};
 
 /// InfluxDB's message, which names the first shard that the delete visits.
 const FIELDS_UNSUPPORTED: &str = "shard 1: fields not supported in WHERE clause during deletion";
 
-/// Executes a `DELETE`, or a `DROP SERIES` if `drop_series` is set.
+/// What one tombstone removes.
+#[derive(Clone)]
+struct PlannedDelete {
+    database: String,
+    /// `None` means all policies.
+    policy: Option<String>,
+    measurements: MeasurementScope,
+    series: SeriesPredicate,
+    time: TimeSpan,
+}
+
+/// Executes a `DELETE` or a `DROP SERIES`. All its parts are checked before the first is applied.
 ///
 /// # Errors
-/// When the statement is invalid or cannot be recorded.
-pub(super) fn delete_series(
-    delete: &DeleteSeries,
+/// When the statement is invalid, would remove more than it names, or cannot be recorded.
+pub(super) fn execute(
+    statement: &Statement,
+    permit: &Permit,
     schema_context: SchemaContext<'_>,
     context: &QueryContext,
-    drop_series: bool,
 ) -> Result<(), QueryError> {
+    let engine = schema_context.engine;
+    let unscoped = [(context.database.clone(), statement.clone())];
+    let parts = match permit.scope.as_ref().map(|scope| &scope.statement) {
+        Some(ScopedStatement::Deletes(parts)) => parts.as_slice(),
+        _ => &unscoped,
+    };
+    let sources = &series_to_delete(statement)?.sources;
+
+    let mut deletes = Vec::new();
+    for (database, part) in parts {
+        let part_context = QueryContext {
+            database: database.clone(),
+            ..context.clone()
+        };
+        for delete in plan(part, schema_context, &part_context)? {
+            match engine.with_schema(|schema| NamedPolicies::find(sources, context, schema)) {
+                Some(named) => deletes.extend(named.confine(delete, engine)?),
+                None => deletes.push(delete),
+            }
+        }
+    }
+
+    for delete in deletes {
+        permit.verify(engine)?;
+        let change = SchemaChange::Delete {
+            database: delete.database,
+            policy: delete.policy,
+            measurements: delete.measurements,
+            series: delete.series,
+            min_time: delete.time.first,
+            max_time: delete.time.last,
+        };
+        schema_context
+            .changes
+            .apply(&change, schema_context.actor)?;
+    }
+    Ok(())
+}
+
+fn series_to_delete(statement: &Statement) -> Result<&DeleteSeries, QueryError> {
+    match statement {
+        Statement::Delete(delete) | Statement::DropSeries(delete) => Ok(delete),
+        other => Err(QueryError::wrong_executor(other)),
+    }
+}
+
+/// The deletes of a statement in the database of `context`.
+fn plan(
+    statement: &Statement,
+    schema_context: SchemaContext<'_>,
+    context: &QueryContext,
+) -> Result<Vec<PlannedDelete>, QueryError> {
+    let delete = series_to_delete(statement)?;
+    let drop_series = matches!(statement, Statement::DropSeries(_));
     let SchemaContext {
         engine, changes, ..
     } = schema_context;
@@ -72,17 +141,16 @@ pub(super) fn delete_series(
         Some(condition) => split_by_condition(condition, scopes, engine, &database)?,
         None => with_series(scopes, &SeriesPredicate::All),
     };
-    for ((policy, measurements), series) in deletes {
-        changes.apply(&SchemaChange::Delete {
+    let planned = deletes
+        .into_iter()
+        .map(|((policy, measurements), series)| PlannedDelete {
             database: database.clone(),
             policy,
             measurements,
             series,
-            min_time: time_range.min,
-            max_time: time_range.max,
-        })?;
-    }
-    Ok(())
+            time: TimeSpan::new(time_range.min, time_range.max),
+        });
+    Ok(planned.collect())
 }
 
 /// The policy and the measurements that a `FROM` clause selects. A policy of `None` means all policies.
@@ -129,7 +197,7 @@ fn split_by_condition(
 ) -> Result<Vec<(DeleteScope, SeriesPredicate)>, QueryError> {
     // This comes before the tables are read, since the missing points may arrive meanwhile.
     check_keys_are_known(condition, &scopes, engine, database)?;
-    let is_complete = check_node_is_complete(engine).is_ok();
+    let completeness = check_node_is_complete(engine);
 
     let predicate = to_predicate(condition);
     let name_condition = match &predicate {
@@ -149,9 +217,20 @@ fn split_by_condition(
 
     let predicate = match predicate {
         Ok(predicate) => predicate,
-        Err(_) if is_complete && tables.is_empty() => return Ok(Vec::new()),
+        Err(_) if completeness.is_ok() && tables.is_empty() => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
+    if let Some(key) = find_unknown_key(&predicate, &tables)? {
+        // A clean-up can be repeated when nothing is left. It sends no tombstone, since another member may have series.
+        return match completeness {
+            Ok(()) if tables.is_empty() => Ok(Vec::new()),
+            Ok(()) => Err(no_tag_error(key)),
+            Err(cause) => Err(QueryError::Unavailable(format!(
+                "only a complete node can tell whether {key:?} is a tag: use one ({cause})"
+            ))),
+        };
+    }
+
     let Some(name_condition) = name_condition else {
         return Ok(with_series(scopes, &predicate));
     };
@@ -171,87 +250,6 @@ fn split_by_condition(
 pub(super) fn check_node_is_complete(engine: &Engine) -> Result<(), ReplicationError> {
     check_duty(engine, Duty::ReadPoints)?;
     Ok(engine.check_no_gap()?)
-}
-
-/// Refuses a condition whose meaning depends on points that this node lacks. It would take an unknown field for an absent
-/// tag, so that `status != 'ok'` would select every series on all nodes. `_name` would miss the unknown measurements.
-fn check_keys_are_known(
-    condition: &Expr,
-    scopes: &[DeleteScope],
-    engine: &Engine,
-    database: &str,
-) -> Result<(), QueryError> {
-    let keys = keys_that_depend_on_points(condition);
-    let Some(first) = keys.first() else {
-        return Ok(());
-    };
-
-    // Unlike the cluster's method, this ignores `cluster.read_while_syncing`.
-    check_duty(engine, Duty::ReadPoints).map_err(|cause| unknown_key_error(first, &cause))?;
-    let Err(gap) = engine.check_no_gap() else {
-        return Ok(());
-    };
-
-    let may_match_absent_tag = may_match_absent_tag(condition);
-    for (policy, measurements) in scopes {
-        // The tag of one measurement may be a field of another that lies in the gap.
-        if may_match_absent_tag && !matches!(measurements, MeasurementScope::One(_)) {
-            return Err(unknown_key_error(first, &gap));
-        }
-
-        // It may also be a field in another policy. That is harmless if the condition matches no absent tag.
-        let policy = policy.clone().filter(|_| may_match_absent_tag);
-        let tables = tables_in_scopes(&[(policy, measurements.clone())], engine, database)?;
-        let is_tag = |key: &str| {
-            key != MEASUREMENT_KEY && tables.iter().any(|table| table.tag_value_count(key) > 0)
-        };
-        if let Some(key) = keys.iter().find(|key| !is_tag(key)) {
-            return Err(unknown_key_error(key, &gap));
-        }
-    }
-    Ok(())
-}
-
-fn may_match_absent_tag(condition: &Expr) -> bool {
-    condition.any(|part| match part {
-        Expr::Binary { op, .. } => !matches!(op, BinaryOp::And | BinaryOp::Or | BinaryOp::Eq),
-        Expr::String(value) => value.is_empty(),
-        _ => false,
-    })
-}
-
-/// The keys without a cast, and `_name`.
-fn keys_that_depend_on_points(condition: &Expr) -> BTreeSet<&str> {
-    let mut keys = BTreeSet::new();
-    condition.walk(&mut |part| {
-        if let Expr::VarRef { name, cast } = part
-            && (cast.is_none() || name == MEASUREMENT_KEY)
-        {
-            keys.insert(name.as_str());
-        }
-    });
-    keys
-}
-
-fn unknown_key_error(key: &str, cause: &dyn std::error::Error) -> QueryError {
-    let (question, remedy) = match key {
-        MEASUREMENT_KEY => ("which measurements exist".to_string(), "name them in FROM"),
-        _ => (format!("whether {key:?} is a tag"), "add ::tag if it is"),
-    };
-    QueryError::Unavailable(format!(
-        "only a complete node can tell {question}: use one, or {remedy} ({cause})"
-    ))
-}
-
-fn refers_to_field(condition: &Expr, table: &Table) -> bool {
-    let fields = table.fields();
-    condition.any(|part| match part {
-        Expr::VarRef { name, cast: None } => {
-            name != MEASUREMENT_KEY && fields.iter().any(|(field, _)| field == name)
-        }
-        Expr::VarRef { cast, .. } => *cast != Some(DataType::Tag),
-        _ => false,
-    })
 }
 
 /// The existing tables that match `scopes`.

@@ -5,15 +5,17 @@
 //! Consecutive copies in a request share one wait. Any other statement may take long, or tell the client of later
 //! writes, so the copy after it waits again.
 //!
-//! The statement copies whatever the outcome. Only an error stops a `DROP` that follows, so it fails if this node knows
-//! that it is stale. A member that is merely silent causes a warning, so that scripts keep working during an outage.
+//! The statement copies whatever the outcome. It fails if this node knows that it is stale. A member that is merely silent
+//! causes a warning, so that scripts which only copy keep working during an outage. Either way, the rest of the request
+//! removes no points.
 
 use std::time::Duration;
 
-use influxql::ast::{Expr, SelectStatement, Source, Statement};
+use influxql::ast::{Expr, MeasurementChange, SelectStatement, Source, Statement};
 use query::context::QueryContext;
 use query::error::QueryError;
 use replication::{Cluster, Duty, check_duty};
+use storage::Engine;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
@@ -108,6 +110,42 @@ impl EarlierWrites {
             ))),
             Self::NotAwaited | Self::NoneMissing | Self::Unconfirmed { .. } => Ok(()),
         }
+    }
+
+    /// Call it before a later statement of the copy's request.
+    ///
+    /// # Errors
+    /// When the copy may lack points, and the statement could remove their original.
+    pub fn check_removal(&self, statement: &Statement, engine: &Engine) -> Result<(), QueryError> {
+        match self {
+            Self::Unconfirmed { nodes } if removes_points(statement, engine) => {
+                Err(QueryError::Invalid(format!(
+                    "nothing was removed, because the copy before this statement may lack points that were written to \
+                     {nodes}: repeat both when `hyperbytedb cluster status --wait-equal 60` succeeds"
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+fn removes_points(statement: &Statement, engine: &Engine) -> bool {
+    match statement {
+        Statement::Delete(_)
+        | Statement::DropDatabase { .. }
+        | Statement::DropMeasurement { .. }
+        | Statement::DropRetentionPolicy { .. }
+        | Statement::DropSeries(_)
+        | Statement::DropShard { .. } => true,
+        Statement::AlterMeasurement(alter) => {
+            matches!(alter.change, MeasurementChange::DropFields(_))
+        }
+        Statement::AlterRetentionPolicy(alter) => engine.with_schema(|schema| {
+            let database = schema.databases.get(&alter.database);
+            let bucket = database.and_then(|database| database.bucket(Some(&alter.name)));
+            bucket.is_some_and(|bucket| bucket.policy.is_shortened_by(alter.options.duration))
+        }),
+        _ => false,
     }
 }
 

@@ -2,14 +2,13 @@
 
 use std::sync::{Arc, OnceLock};
 
-use auth::{
-    Forbidden, Identity, Permit, RequestNames, authorize, authorize_statement, is_about_points,
-};
+use auth::{Forbidden, Permit, RequestNames, authorize, authorize_statement, is_about_points};
+use change_log::{Actor, describe_refused, log_refusal};
 use http_server::layers::RequestId;
 use influxql::ast::{Query, Statement};
 use query::encode::Encode;
 use query::error::QueryError;
-use query::kind::{StatementEffect, reads_schema, statement_kind};
+use query::kind::{StatementEffect, StatementExecutor, reads_schema, statement_kind};
 use query::scan_stats::ScanStats;
 use replication::Duty;
 use storage::Engine;
@@ -30,7 +29,7 @@ pub type EncoderFactory = Box<dyn Fn() -> Box<dyn Encode> + Send + Sync>;
 
 /// A parsed request.
 pub struct QueryRequest {
-    pub identity: Identity,
+    pub actor: Actor,
     /// Resolves the names for authorization.
     pub engine: Arc<Engine>,
     /// The request id in logs.
@@ -65,11 +64,40 @@ impl QueryRequest {
         }
     }
 
+    /// Users may kill their own requests. Any other id needs an admin, so that nobody learns which ids exist.
+    fn check_rights(&self, running: &RunningQueries) -> Result<(), Forbidden> {
+        let identity = self.actor.identity();
+        if identity.name().is_none() {
+            return authorize(identity, &self.query, &self.database);
+        }
+        let mut statements = self.query.statements.iter();
+        statements.try_for_each(|statement| match statement {
+            Statement::KillQuery { id, .. } if running.belongs_to(*id, identity) => Ok(()),
+            // As in InfluxDB 2.x, a token's missing right on points is an error of that statement, when it runs.
+            _ if identity.token_id().is_some() && is_about_points(statement) => Ok(()),
+            _ => match authorize_statement(identity, statement, &self.database) {
+                Err(_) if self.is_allowed_on_buckets(statement) => Ok(()),
+                outcome => outcome,
+            },
+        })
+    }
+
+    /// Call it for a statement that does not run for lack of a right.
+    pub(super) fn log_if_change_is_refused(&self, statement: &Statement) {
+        if statement_kind(statement).executor == StatementExecutor::Change {
+            let what = match self.database.as_str() {
+                "" => describe_refused(statement),
+                database => format!("{} db={database}", describe_refused(statement)),
+            };
+            log_refusal(&what, &self.actor, &self.engine);
+        }
+    }
+
     /// Returns true if a statement that privileges on its database names do not allow is allowed on the buckets behind
     /// them.
     fn is_allowed_on_buckets(&self, statement: &Statement) -> bool {
         self.engine.with_schema(|schema| {
-            let permit = Permit::issue(&self.identity, statement, self.names(), schema);
+            let permit = Permit::issue(self.actor.identity(), statement, self.names(), schema);
             permit.is_ok_and(|permit| permit.scope.is_some())
         })
     }
@@ -83,7 +111,7 @@ impl Read for QueryRequest {
 
     fn origin(&self) -> ReadOrigin<'_> {
         ReadOrigin {
-            identity: &self.identity,
+            identity: self.actor.identity(),
             id: self.id.as_ref(),
             database: &self.database,
         }
@@ -93,21 +121,11 @@ impl Read for QueryRequest {
         RunningText::InfluxQl(self.query.clone())
     }
 
-    /// Users may kill their own requests. Any other id needs an admin, so that nobody learns which ids exist.
     fn authorize(&self, running: &RunningQueries) -> Result<(), Forbidden> {
-        let identity = &self.identity;
-        if identity.name().is_none() {
-            return authorize(identity, &self.query, &self.database);
-        }
-        let mut statements = self.query.statements.iter();
-        statements.try_for_each(|statement| match statement {
-            Statement::KillQuery { id, .. } if running.belongs_to(*id, identity) => Ok(()),
-            // As in InfluxDB 2.x, a token's missing right on points is an error of that statement, when it runs.
-            _ if identity.token_id().is_some() && is_about_points(statement) => Ok(()),
-            _ => match authorize_statement(identity, statement, &self.database) {
-                Err(_) if self.is_allowed_on_buckets(statement) => Ok(()),
-                outcome => outcome,
-            },
+        self.check_rights(running).inspect_err(|_| {
+            for statement in &self.query.statements {
+                self.log_if_change_is_refused(statement);
+            }
         })
     }
 
@@ -134,7 +152,7 @@ impl Read for QueryRequest {
         }) {
             return Ok(None);
         }
-        Ok(Some(pools.queries.admit_user(&self.identity).await))
+        Ok(Some(pools.queries.admit_user(self.actor.identity()).await))
     }
 
     async fn execute(

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use change_log::Actor;
 use influxql::ast::{AlterField, AlterMeasurement, DataType, MeasurementChange};
 use points::FieldType;
 use points::calendar::rfc3339;
@@ -27,6 +28,7 @@ pub fn alter(
     forward_ns: i64,
     engine: &Engine,
     changes: &SchemaChanger,
+    actor: &Actor,
     context: &QueryContext,
 ) -> Result<Vec<SeriesChunk>, QueryError> {
     let database = alter.database.as_ref().unwrap_or(&context.database);
@@ -36,7 +38,15 @@ pub fn alter(
 
     match &alter.change {
         MeasurementChange::AlterField(field) => {
-            let report = alter_field(database, &alter.name, field, engine, changes, context)?;
+            let report = alter_field(
+                database,
+                &alter.name,
+                field,
+                engine,
+                changes,
+                actor,
+                context,
+            )?;
             let mut table = TableBuilder::new("result", &["cast", "rounded", "changed", "hidden"]);
             table.push(
                 [report.cast, report.rounded, report.changed, report.hidden]
@@ -46,10 +56,18 @@ pub fn alter(
             return Ok(vec![table.finish()]);
         }
         MeasurementChange::DropFields(fields) => {
-            drop_fields(database, &alter.name, fields, changes)?
+            drop_fields(database, &alter.name, fields, changes, actor)?
         }
         MeasurementChange::Rename(to) => {
-            rename_measurement(database, &alter.name, to, forward_ns, engine, changes)?;
+            rename_measurement(
+                database,
+                &alter.name,
+                to,
+                forward_ns,
+                engine,
+                changes,
+                actor,
+            )?;
         }
     }
     Ok(Vec::new())
@@ -83,6 +101,7 @@ fn alter_field(
     field: &AlterField,
     engine: &Engine,
     changes: &SchemaChanger,
+    actor: &Actor,
     context: &QueryContext,
 ) -> Result<CastReport, QueryError> {
     let name = &field.name;
@@ -124,12 +143,15 @@ fn alter_field(
         )));
     }
 
-    changes.apply(&SchemaChange::AlterField(FieldChange {
-        database: database.to_string(),
-        measurement: measurement.to_string(),
-        field: name.clone(),
-        declared: DeclaredType(field_type),
-    }))?;
+    changes.apply(
+        &SchemaChange::AlterField(FieldChange {
+            database: database.to_string(),
+            measurement: measurement.to_string(),
+            field: name.clone(),
+            declared: DeclaredType(field_type),
+        }),
+        actor,
+    )?;
     Ok(report)
 }
 
@@ -150,6 +172,7 @@ fn drop_fields(
     measurement: &str,
     fields: &[String],
     changes: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), QueryError> {
     if fields.len() > MAX_FIELDS {
         return Err(QueryError::Invalid(format!(
@@ -159,11 +182,14 @@ fn drop_fields(
     }
     // Otherwise, dropping a misspelled field would appear to succeed.
     changes.resolve(|schema| check_fields_exist(schema, database, measurement, fields))?;
-    Ok(changes.apply(&SchemaChange::DropFields {
-        database: database.to_string(),
-        measurement: measurement.to_string(),
-        fields: fields.to_vec(),
-    })?)
+    Ok(changes.apply(
+        &SchemaChange::DropFields {
+            database: database.to_string(),
+            measurement: measurement.to_string(),
+            fields: fields.to_vec(),
+        },
+        actor,
+    )?)
 }
 
 /// Checks that a measurement has each of `fields` in at least one policy.

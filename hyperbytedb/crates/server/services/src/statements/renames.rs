@@ -1,5 +1,6 @@
 //! `ALTER DATABASE` and `ALTER MEASUREMENT … RENAME TO`.
 
+use change_log::Actor;
 use influxql::ast::{CreateContinuousQuery, MeasurementName, SelectStatement, Statement};
 use influxql::{parse_statement, quote_ident};
 use query::error::{ConflictKind, QueryError};
@@ -20,6 +21,7 @@ pub fn rename_database(
     to: &str,
     forward_ns: i64,
     changes: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), QueryError> {
     check_name(to)?;
     let rename = |name: &mut String| {
@@ -40,12 +42,15 @@ pub fn rename_database(
     })?;
     let from = from.to_string();
     let to = to.to_string();
-    Ok(changes.apply(&SchemaChange::RenameDatabase(NameChange {
-        from,
-        to,
-        forward_ns,
-        queries,
-    }))?)
+    Ok(changes.apply(
+        &SchemaChange::RenameDatabase(NameChange {
+            from,
+            to,
+            forward_ns,
+            queries,
+        }),
+        actor,
+    )?)
 }
 
 /// Renames a measurement in all policies. Writes to the old name are forwarded for `forward_ns`.
@@ -59,6 +64,7 @@ pub fn rename_measurement(
     forward_ns: i64,
     engine: &Engine,
     changes: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), QueryError> {
     check_measurement_name(to)?;
     // A node that is not fully synced cannot know whether the name is free.
@@ -94,7 +100,7 @@ pub fn rename_measurement(
             renames_seen: renames.len() as u64,
         })
     })?;
-    Ok(changes.apply(&SchemaChange::RenameMeasurement(rename))?)
+    Ok(changes.apply(&SchemaChange::RenameMeasurement(rename), actor)?)
 }
 
 /// A rename covers all policies and keeps the tags and all types, so the advised merge must too.

@@ -102,6 +102,8 @@ struct RequestExecution<'a> {
     has_rows: bool,
     /// What the wait of the current statement has found.
     earlier_writes: EarlierWrites,
+    /// What the wait of the latest copy with a warning has found.
+    unconfirmed_copy: EarlierWrites,
     /// The error that fails the whole response.
     failure: Option<StatementError>,
 }
@@ -219,7 +221,7 @@ impl<'a> RequestExecution<'a> {
             service,
             running,
             request,
-            permit: Permit::unpinned(request.identity.clone()),
+            permit: Permit::unpinned(request.actor.identity().clone()),
             encoder: (request.new_encoder)(),
             stream,
             outcome: StatementOutcome::default(),
@@ -227,6 +229,7 @@ impl<'a> RequestExecution<'a> {
             row_limit: RowLimit::new(request.row_limit),
             has_rows: false,
             earlier_writes: EarlierWrites::default(),
+            unconfirmed_copy: EarlierWrites::default(),
             failure: None,
         }
     }
@@ -355,7 +358,9 @@ impl<'a> RequestExecution<'a> {
         }
         let names = self.request.names();
         self.permit = if id == 0 || identity.name().is_some() && !identity.is_admin() {
-            self.service.permit(identity, statement, names)?
+            self.service
+                .permit(identity, statement, names)
+                .inspect_err(|_| self.request.log_if_change_is_refused(statement))?
         } else {
             let issue =
                 |schema: &Schema| Permit::unchecked(identity.clone(), statement, names, schema);
@@ -378,6 +383,9 @@ impl<'a> RequestExecution<'a> {
         let slot = self.stream.permit();
         self.earlier_writes =
             EarlierWrites::wait(statement, &self.earlier_writes, cluster, slot, context)?;
+        if self.earlier_writes.warning().is_some() {
+            self.unconfirmed_copy = self.earlier_writes.clone();
+        }
 
         let schema = service.schema_for(&self.permit);
         let scope = self.permit.scope.clone();
@@ -394,7 +402,10 @@ impl<'a> RequestExecution<'a> {
                 service
                     .engine
                     .with_schema(|schema| check_removal(statement, context, schema))?;
-                StatementOutput::Series(service.apply(statement, &self.permit, context)?)
+                self.unconfirmed_copy
+                    .check_removal(statement, &service.engine)?;
+                let actor = &self.request.actor;
+                StatementOutput::Series(service.apply(statement, &self.permit, actor, context)?)
             }
             StatementExecutor::Kill => {
                 service.kill(statement, identity)?;

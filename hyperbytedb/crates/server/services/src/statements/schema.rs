@@ -1,6 +1,7 @@
-//! The statements that change databases, policies, measurements and series.
+//! The statements that change databases, policies and measurements.
 
 use auth::Identity;
+use change_log::Actor;
 use influxql::ast::{CreateDatabase, PolicyOptions, Statement};
 use query::context::QueryContext;
 use query::error::QueryError;
@@ -9,7 +10,7 @@ use query::schema::SchemaView;
 use replication::SchemaChanger;
 use storage::{Engine, PolicyChange, SchemaChange};
 
-use super::delete::delete_series;
+use super::delete::check_measurement_drop;
 use super::measurements::check_writable_type;
 use super::names::{check_name, check_not_old_database};
 use super::{backfills, continuous_queries, measurements, renames, shards, subscriptions, users};
@@ -20,13 +21,14 @@ pub struct SchemaContext<'a> {
     pub engine: &'a Engine,
     pub schema_view: &'a dyn SchemaView,
     pub changes: &'a SchemaChanger,
+    pub actor: &'a Actor,
     /// How long writes to the old name are forwarded after a rename, in nanoseconds.
     pub forward_ns: i64,
     /// Whether clients may write unsigned integers.
     pub accepts_unsigned: bool,
 }
 
-/// Executes a statement that changes the schema or deletes points.
+/// Executes a statement that changes the schema.
 ///
 /// # Errors
 /// When the statement fails, with InfluxDB's message where it has one.
@@ -38,6 +40,7 @@ pub fn apply(
 ) -> Result<Vec<SeriesChunk>, QueryError> {
     let engine = schema_context.engine;
     let changes = schema_context.changes;
+    let actor = schema_context.actor;
     if let Statement::DropRetentionPolicy { database, .. }
     | Statement::DropContinuousQuery { database, .. }
     | Statement::DropSubscription { database, .. } = statement
@@ -48,7 +51,14 @@ pub fn apply(
     match statement {
         Statement::AlterMeasurement(alter) => {
             check_writable_type(alter, schema_context.accepts_unsigned)?;
-            return measurements::alter(alter, schema_context.forward_ns, engine, changes, context);
+            return measurements::alter(
+                alter,
+                schema_context.forward_ns,
+                engine,
+                changes,
+                actor,
+                context,
+            );
         }
         Statement::CreateContinuousQuery(create) => {
             continuous_queries::create(create, identity, schema_context, context)?;
@@ -64,31 +74,35 @@ pub fn apply(
             identity,
             engine.now_ns(),
             changes,
+            actor,
         )?,
         Statement::KillBackfill { name, database } => {
-            backfills::kill(database, name, identity, changes)?;
+            backfills::kill(database, name, identity, changes, actor)?;
         }
         Statement::DropContinuousQuery { name, database } => {
-            continuous_queries::remove(database, name, changes)?;
+            continuous_queries::remove(database, name, changes, actor)?;
         }
-        Statement::CreateSubscription(create) => subscriptions::create(create, changes)?,
+        Statement::CreateSubscription(create) => subscriptions::create(create, changes, actor)?,
         Statement::DropSubscription {
             name,
             database,
             retention_policy,
-        } => changes.apply(&SchemaChange::DropSubscription {
-            database: database.clone(),
-            policy: retention_policy.clone(),
-            name: name.clone(),
-        })?,
-        Statement::CreateUser(create) => users::create(create, engine, changes)?,
-        Statement::DropUser { name } => users::drop(name, identity, changes)?,
+        } => changes.apply(
+            &SchemaChange::DropSubscription {
+                database: database.clone(),
+                policy: retention_policy.clone(),
+                name: name.clone(),
+            },
+            actor,
+        )?,
+        Statement::CreateUser(create) => users::create(create, engine, changes, actor)?,
+        Statement::DropUser { name } => users::drop(name, identity, changes, actor)?,
         Statement::SetPassword { user, password } => {
-            users::set_password(user, password, engine, changes)?;
+            users::set_password(user, password, engine, changes, actor)?;
         }
-        Statement::Grant(grant) => users::grant(grant, changes)?,
-        Statement::Revoke(revoke) => users::revoke(revoke, identity, engine, changes)?,
-        Statement::DropShard { id } => shards::drop_shard(*id, engine, changes)?,
+        Statement::Grant(grant) => users::grant(grant, changes, actor)?,
+        Statement::Revoke(revoke) => users::revoke(revoke, identity, engine, changes, actor)?,
+        Statement::DropShard { id } => shards::drop_shard(*id, engine, changes, actor)?,
         other => apply_schema_change(other, schema_context, context)?,
     }
     Ok(Vec::new())
@@ -115,63 +129,79 @@ pub fn show(
     })
 }
 
-/// Executes changes to databases, policies, measurements and series.
+/// Executes changes to databases, policies and measurements.
 fn apply_schema_change(
     statement: &Statement,
     schema_context: SchemaContext<'_>,
     context: &QueryContext,
 ) -> Result<(), QueryError> {
     let changes = schema_context.changes;
+    let actor = schema_context.actor;
     match statement {
-        Statement::CreateDatabase(create) => create_database(create, changes)?,
+        Statement::CreateDatabase(create) => create_database(create, changes, actor)?,
         Statement::DropDatabase { name } => {
-            changes.apply(&SchemaChange::DropDatabase { name: name.clone() })?;
+            changes.apply(&SchemaChange::DropDatabase { name: name.clone() }, actor)?;
         }
         Statement::CreateRetentionPolicy(create) => {
             check_name(&create.name)?;
-            changes.apply(&SchemaChange::CreatePolicy {
-                database: create.database.clone(),
-                name: create.name.clone(),
-                policy: policy_change(&create.options, create.default),
-            })?;
+            changes.apply(
+                &SchemaChange::CreatePolicy {
+                    database: create.database.clone(),
+                    name: create.name.clone(),
+                    policy: policy_change(&create.options, create.default),
+                },
+                actor,
+            )?;
         }
         Statement::AlterRetentionPolicy(alter) => {
-            changes.apply(&SchemaChange::AlterPolicy {
-                database: alter.database.clone(),
-                name: alter.name.clone(),
-                policy: policy_change(&alter.options, alter.default),
-            })?;
+            changes.apply(
+                &SchemaChange::AlterPolicy {
+                    database: alter.database.clone(),
+                    name: alter.name.clone(),
+                    policy: policy_change(&alter.options, alter.default),
+                },
+                actor,
+            )?;
         }
         Statement::DropRetentionPolicy { name, database } => {
-            changes.apply(&SchemaChange::DropPolicy {
-                database: database.clone(),
-                name: name.clone(),
-            })?;
+            changes.apply(
+                &SchemaChange::DropPolicy {
+                    database: database.clone(),
+                    name: name.clone(),
+                },
+                actor,
+            )?;
         }
         Statement::DropMeasurement { name } => {
             let database = current_database(changes, context)?;
-            changes.apply(&SchemaChange::DropMeasurement {
-                database,
-                name: name.clone(),
-            })?;
+            check_measurement_drop(name, schema_context.engine, context)?;
+            changes.apply(
+                &SchemaChange::DropMeasurement {
+                    database,
+                    name: name.clone(),
+                },
+                actor,
+            )?;
         }
         Statement::RenameDatabase { from, to } => {
-            renames::rename_database(from, to, schema_context.forward_ns, changes)?;
+            renames::rename_database(from, to, schema_context.forward_ns, changes, actor)?;
         }
-        Statement::Delete(delete) => delete_series(delete, schema_context, context, false)?,
-        Statement::DropSeries(drop) => delete_series(drop, schema_context, context, true)?,
         other => return Err(QueryError::wrong_executor(other)),
     }
     Ok(())
 }
 
-fn create_database(create: &CreateDatabase, changes: &SchemaChanger) -> Result<(), QueryError> {
+fn create_database(
+    create: &CreateDatabase,
+    changes: &SchemaChanger,
+    actor: &Actor,
+) -> Result<(), QueryError> {
     check_name(&create.name)?;
     let policy = default_policy(create);
     if let Some((name, _)) = &policy {
         check_name(name)?;
     }
-    Ok(changes.create_database(create.name.clone(), policy)?)
+    Ok(changes.create_database(create.name.clone(), policy, actor)?)
 }
 
 /// Returns true for a `CREATE DATABASE` of a database that this node already has.

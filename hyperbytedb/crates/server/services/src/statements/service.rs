@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use auth::{Forbidden, Identity, Permit, RequestNames, ScopedStatement};
-use influxql::ast::{CreateDatabase, DeleteSeries, Query, SelectStatement, Statement};
+use auth::{Forbidden, Identity, Permit, RequestNames};
+use change_log::Actor;
+use influxql::ast::{Query, SelectStatement, Statement};
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::execute::execute_select;
@@ -17,6 +18,7 @@ use replication::{Duty, SchemaChanger};
 use storage::Engine;
 
 use super::admission::AdmissionControl;
+use super::delete;
 use super::into;
 use super::query_thread;
 use super::running::{RunningQueries, RunningText};
@@ -170,38 +172,22 @@ impl QueryService {
         })
     }
 
-    /// Executes a `DELETE` on the calling thread.
+    /// Authorizes and executes a statement that changes the schema or deletes points, on the calling thread. Its names
+    /// are those of real databases and policies.
     ///
     /// # Errors
     /// When the statement fails.
-    pub fn delete(
-        &self,
-        delete: &DeleteSeries,
-        identity: &Identity,
-        database: String,
-    ) -> Result<(), QueryError> {
-        self.execute_change(&Statement::Delete(delete.clone()), identity, database)
-    }
-
-    /// Executes a `CREATE DATABASE` on the calling thread.
-    ///
-    /// # Errors
-    /// When the statement fails.
-    pub fn create_database(&self, name: String, identity: &Identity) -> Result<(), QueryError> {
-        let statement = Statement::CreateDatabase(CreateDatabase { name, policy: None });
-        self.execute_change(&statement, identity, String::new())
-    }
-
-    fn execute_change(
+    pub fn execute_change(
         &self,
         statement: &Statement,
-        identity: &Identity,
+        actor: &Actor,
         database: String,
     ) -> Result<(), QueryError> {
+        let identity = actor.identity();
         self.refresh_privileges(identity, std::slice::from_ref(statement))?;
         let permit = self.permit(identity, statement, real_names(&database))?;
         let context = self.context(database, None, Arc::default());
-        self.apply(statement, &permit, &context).map(drop)
+        self.apply(statement, &permit, actor, &context).map(drop)
     }
 
     /// Catches up with the cluster if a user's statements include a change. A lagging node may authorize reads with
@@ -267,7 +253,7 @@ impl QueryService {
                 };
                 into::store(self, select, &Permit::unpinned(Identity::Server), &context).map(drop)
             }
-            other => self.execute_change(other, &Identity::Server, String::new()),
+            other => self.execute_change(other, &Actor::Node, String::new()),
         }
     }
 
@@ -276,27 +262,21 @@ impl QueryService {
         &self,
         statement: &Statement,
         permit: &Permit,
+        actor: &Actor,
         context: &QueryContext,
     ) -> Result<Vec<SeriesChunk>, QueryError> {
         let schema_context = schema::SchemaContext {
             engine: &self.engine,
             schema_view: self.schema.as_ref(),
             changes: &self.changes.pinned(&permit.pins),
+            actor,
             forward_ns: i64::try_from(self.limits.rename_forwarding.as_nanos()).unwrap_or(i64::MAX),
             accepts_unsigned: self.write.accepts_unsigned(),
         };
-        let scoped = permit.scope.as_ref().map(|scope| &scope.statement);
-        let Some(ScopedStatement::Deletes(deletes)) = scoped else {
+        if !matches!(statement, Statement::Delete(_) | Statement::DropSeries(_)) {
             return schema::apply(statement, schema_context, context, &permit.identity);
-        };
-        for (database, delete) in deletes {
-            permit.verify(&self.engine)?;
-            let context = QueryContext {
-                database: database.clone(),
-                ..context.clone()
-            };
-            schema::apply(delete, schema_context, &context, &permit.identity)?;
         }
+        delete::execute(statement, permit, schema_context, context)?;
         Ok(Vec::new())
     }
 

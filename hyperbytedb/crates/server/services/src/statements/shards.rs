@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use change_log::Actor;
 use points::calendar::rfc3339;
 use query::error::QueryError;
 use query::output::SeriesChunk;
@@ -110,7 +111,12 @@ fn find(id: u64, shards: &[Shard]) -> Result<Option<&Shard>, QueryError> {
 ///
 /// # Errors
 /// When the id fits several shards, this node may lack the shard, or the delete cannot be recorded.
-pub fn drop_shard(id: u64, engine: &Engine, changes: &SchemaChanger) -> Result<(), QueryError> {
+pub fn drop_shard(
+    id: u64,
+    engine: &Engine,
+    changes: &SchemaChanger,
+    actor: &Actor,
+) -> Result<(), QueryError> {
     // This comes before the list, since the missing points may arrive meanwhile.
     let completeness = check_node_is_complete(engine);
     let shards = list(engine);
@@ -143,7 +149,7 @@ pub fn drop_shard(id: u64, engine: &Engine, changes: &SchemaChanger) -> Result<(
         min_time: shard.start,
         max_time: shard.end.saturating_sub(1),
     };
-    Ok(changes.pinned(&[pin]).apply(&delete)?)
+    Ok(changes.pinned(&[pin]).apply(&delete, actor)?)
 }
 
 /// `SHOW SHARDS`: one table for each database.

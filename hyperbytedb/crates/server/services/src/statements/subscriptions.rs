@@ -1,5 +1,6 @@
 //! `CREATE`, `DROP` and `SHOW SUBSCRIPTIONS`.
 
+use change_log::Actor;
 use influxql::ast::CreateSubscription;
 use observability::secrets::redact_url;
 use query::error::QueryError;
@@ -18,7 +19,11 @@ const MAX_SUBSCRIPTIONS: usize = 2_000;
 /// # Errors
 /// When a destination is not an `http`, `https` or `udp` address with a port, the database or policy does not exist,
 /// the policy has a subscription of this name, or the database has too many.
-pub fn create(create: &CreateSubscription, changes: &SchemaChanger) -> Result<(), QueryError> {
+pub fn create(
+    create: &CreateSubscription,
+    changes: &SchemaChanger,
+    actor: &Actor,
+) -> Result<(), QueryError> {
     for destination in &create.destinations {
         check_destination(destination)?;
     }
@@ -29,10 +34,13 @@ pub fn create(create: &CreateSubscription, changes: &SchemaChanger) -> Result<()
         mode: create.mode.clone(),
         destinations: create.destinations.clone(),
     };
-    Ok(changes.apply(&SchemaChange::CreateSubscription {
-        database: create.database.clone(),
-        subscription,
-    })?)
+    Ok(changes.apply(
+        &SchemaChange::CreateSubscription {
+            database: create.database.clone(),
+            subscription,
+        },
+        actor,
+    )?)
 }
 
 fn check_count(database: Option<&Database>) -> Result<(), QueryError> {

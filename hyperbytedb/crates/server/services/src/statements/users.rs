@@ -1,6 +1,7 @@
 //! The statements about users and their privileges.
 
 use auth::Identity;
+use change_log::Actor;
 use influxql::ast::{CreateUser, Grant, Privilege as AstPrivilege};
 use influxql::quote_ident;
 use query::error::{ConflictKind, QueryError};
@@ -25,6 +26,7 @@ pub fn create(
     create: &CreateUser,
     engine: &Engine,
     changes: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), QueryError> {
     if create.name.is_empty() {
         return Err(QueryError::Invalid("username required".to_string()));
@@ -38,7 +40,7 @@ pub fn create(
     if existing.is_ok_and(|user| is_identical(create, &user)) {
         return Ok(());
     }
-    login_names::free_name(&create.name, engine, changes)?;
+    login_names::free_name(&create.name, engine, changes, actor)?;
     if engine.with_schema(|schema| schema.user(&create.name).is_ok()) {
         return Err(StorageError::UserExists.into());
     }
@@ -48,11 +50,14 @@ pub fn create(
     } else {
         hash(&create.password)?
     };
-    Ok(changes.apply(&SchemaChange::CreateUser {
-        name: create.name.clone(),
-        hash,
-        admin: create.admin,
-    })?)
+    Ok(changes.apply(
+        &SchemaChange::CreateUser {
+            name: create.name.clone(),
+            hash,
+            admin: create.admin,
+        },
+        actor,
+    )?)
 }
 
 fn is_identical(create: &CreateUser, user: &User) -> bool {
@@ -71,14 +76,18 @@ pub fn set_password(
     password: &str,
     engine: &Engine,
     changes: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), QueryError> {
     engine.with_schema(|schema| schema.user(user).map(|_| ()))?;
     let hash = hash(password)?;
-    Ok(changes.apply(&SchemaChange::SetPassword {
-        name: user.to_string(),
-        hash,
-        expected_hash: None,
-    })?)
+    Ok(changes.apply(
+        &SchemaChange::SetPassword {
+            name: user.to_string(),
+            hash,
+            expected_hash: None,
+        },
+        actor,
+    )?)
 }
 
 /// Grants a user either all privileges or a privilege on one database. The latter replaces any previous privilege on
@@ -86,12 +95,15 @@ pub fn set_password(
 ///
 /// # Errors
 /// When the user or database does not exist.
-pub fn grant(grant: &Grant, changes: &SchemaChanger) -> Result<(), QueryError> {
-    Ok(changes.apply(&SchemaChange::Grant {
-        user: grant.user.clone(),
-        database: grant.database.clone(),
-        privilege: to_storage_privilege(grant.privilege),
-    })?)
+pub fn grant(grant: &Grant, changes: &SchemaChanger, actor: &Actor) -> Result<(), QueryError> {
+    Ok(changes.apply(
+        &SchemaChange::Grant {
+            user: grant.user.clone(),
+            database: grant.database.clone(),
+            privilege: to_storage_privilege(grant.privilege),
+        },
+        actor,
+    )?)
 }
 
 /// Revokes a privilege on a database, or all privileges.
@@ -104,14 +116,18 @@ pub fn revoke(
     identity: &Identity,
     engine: &Engine,
     changes: &SchemaChanger,
+    actor: &Actor,
 ) -> Result<(), QueryError> {
     let keeps_admin = revoke.database.is_none() && must_keep_admin(identity, changes);
-    changes.apply(&SchemaChange::Revoke {
-        user: revoke.user.clone(),
-        database: revoke.database.clone(),
-        privilege: to_storage_privilege(revoke.privilege),
-        keeps_admin,
-    })?;
+    changes.apply(
+        &SchemaChange::Revoke {
+            user: revoke.user.clone(),
+            database: revoke.database.clone(),
+            privilege: to_storage_privilege(revoke.privilege),
+            keeps_admin,
+        },
+        actor,
+    )?;
 
     let Some(database) = &revoke.database else {
         return Ok(());
@@ -159,11 +175,19 @@ pub fn namesake_warning(user: &str, engine: &Engine) -> Option<String> {
 
 /// # Errors
 /// When the user does not exist, or is the last admin.
-pub fn drop(name: &str, identity: &Identity, changes: &SchemaChanger) -> Result<(), QueryError> {
-    Ok(changes.apply(&SchemaChange::DropUser {
-        name: name.to_string(),
-        keeps_admin: must_keep_admin(identity, changes),
-    })?)
+pub fn drop(
+    name: &str,
+    identity: &Identity,
+    changes: &SchemaChanger,
+    actor: &Actor,
+) -> Result<(), QueryError> {
+    Ok(changes.apply(
+        &SchemaChange::DropUser {
+            name: name.to_string(),
+            keeps_admin: must_keep_admin(identity, changes),
+        },
+        actor,
+    )?)
 }
 
 /// Returns true if a change must leave an admin, which is so in a cluster with authentication. A standalone node allows

@@ -130,6 +130,12 @@ pub fn normalised_shard_duration(requested_ns: i64, duration_ns: i64) -> i64 {
 }
 
 impl Policy {
+    /// Returns true if a new duration, in which 0 means forever, would make points expire sooner.
+    #[must_use]
+    pub fn is_shortened_by(&self, duration_ns: Option<i64>) -> bool {
+        duration_ns.is_some_and(|ns| ns != 0 && (self.duration_ns == 0 || ns < self.duration_ns))
+    }
+
     /// The policy `autogen` of a new database.
     #[must_use]
     pub fn autogen(created: Version) -> Self {

@@ -185,7 +185,8 @@ impl Connection {
 }
 
 /// An `ALTER` counts, because it can drop a field or shorten a policy.
-fn is_destructive(statement: &Statement) -> bool {
+#[must_use]
+pub fn is_destructive(statement: &Statement) -> bool {
     matches!(
         statement,
         Statement::AlterMeasurement(_)

@@ -1,5 +1,6 @@
 //! Parses the lines of the shell. The first word of a line decides whether it is InfluxQL or a command of the shell.
 
+use client::connection::is_destructive;
 use influxql::parse_query;
 
 use super::ShellError;
@@ -156,6 +157,34 @@ fn take_name(text: &str, is_end: fn(char) -> bool) -> Option<(String, &str)> {
         }
     }
     (!is_quoted).then_some((name, ""))
+}
+
+/// Splits a script into one command for each line. The first line of a delete is often a valid statement that deletes
+/// much more, so a script that removes something yields only an error unless all its statements parse.
+pub(crate) fn split_lines(script: &str) -> Vec<Result<ShellCommand<'_>, ShellError>> {
+    let commands: Vec<_> = script
+        .split('\n')
+        .filter(|line| !line.trim().is_empty())
+        .map(ShellCommand::parse)
+        .take_while(|command| !matches!(command, Ok(ShellCommand::Exit)))
+        .collect();
+
+    let queries: Vec<_> = commands
+        .iter()
+        .filter_map(|command| match command {
+            Ok(ShellCommand::Query(text)) => Some(parse_query(text)),
+            _ => None,
+        })
+        .collect();
+    let removes = queries
+        .iter()
+        .flatten()
+        .any(|query| query.statements.iter().any(is_destructive));
+
+    match queries.into_iter().find_map(Result::err) {
+        Some(error) if removes => vec![Err(ShellError::SplitDelete(error))],
+        _ => commands,
+    }
 }
 
 /// Splits standard input into commands.

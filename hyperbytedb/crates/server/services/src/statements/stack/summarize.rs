@@ -10,6 +10,7 @@ use std::sync::{Arc, Once};
 use std::task::{Context, Poll};
 use std::time::Instant;
 
+use auth::Identity;
 use http_server::layers::RequestId;
 use influxql::ast::Statement;
 use query::context::QueryContext;
@@ -107,6 +108,7 @@ pub struct RequestRecord {
     text: String,
     database: String,
     id: Option<RequestId>,
+    identity: Identity,
     started: Instant,
     ended: Once,
 }
@@ -120,6 +122,7 @@ impl RequestRecord {
             text: request.text().into_normalized(),
             database: origin.database.to_string(),
             id: origin.id.cloned(),
+            identity: origin.identity.clone(),
             started: Instant::now(),
             ended: Once::new(),
         }
@@ -129,7 +132,8 @@ impl RequestRecord {
         let kind = self.kind;
         let text = self.text.as_str();
         let text = StatementText::Request { kind, text };
-        self.recorder.begin(text, self.id.as_ref(), self.started)
+        self.recorder
+            .begin(text, self.id.as_ref(), &self.identity, self.started)
     }
 
     /// Only the first call counts.
@@ -162,7 +166,7 @@ impl<R: Read> RunningRead<R> {
     ) -> Result<(), E> {
         let recorder = &self.summary.recorder;
         let origin = self.request.origin();
-        let tracker = recorder.begin(text, origin.id, Instant::now());
+        let tracker = recorder.begin(text, origin.id, origin.identity, Instant::now());
         let mut report = StatementReport::default();
         let result = tracker.span().in_scope(|| execute(&mut report));
         if report.is_invalid {

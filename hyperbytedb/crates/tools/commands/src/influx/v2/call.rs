@@ -30,7 +30,7 @@ use super::command::Command;
 use super::export::EXPORT_WORD;
 use crate::go_flags::{FlagError, GoFlags, environment_variable};
 use crate::health::local_endpoint;
-use crate::influx::{ADDRESS_FLAGS, connection_from_flags, names_address};
+use crate::influx::{ADDRESS_FLAGS, address_from_variable, connection_from_flags, names_address};
 use crate::influxd::NodeTarget;
 use crate::password::ask_for_password;
 
@@ -337,6 +337,12 @@ impl<'a> Call<'a> {
         } else {
             self.setting("host")
                 .or(Some(config.url.clone()).filter(|url| !url.is_empty()))
+        };
+        let url = match url {
+            None if !names_address(self.outer) && !self.flags.is_blank("host") => {
+                address_from_variable()?.map(String::from)
+            }
+            url => url,
         };
         let (url, certificate, is_local) = match url {
             Some(url) => (url, None, false),

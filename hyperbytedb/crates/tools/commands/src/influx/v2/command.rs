@@ -103,7 +103,7 @@ impl Flag {
 
 #[rustfmt::skip]
 const COMMON_FLAGS: &[Flag] = &[
-    Flag::value("host", "URL", "the node (default: that of the config or of `hyperbytedb login`, or the one on this machine)").with_variable("INFLUX_HOST"),
+    Flag::value("host", "URL", "the node (default: that of the config, HYPERBYTEDB_URL or `hyperbytedb login`, or the one on this machine)").with_variable("INFLUX_HOST"),
     Flag::value("token", "TOKEN", "the credential (default: that of the config)").or(&["t"]).with_variable("INFLUX_TOKEN"),
     Flag::value("org", "NAME", "the organization, which may be left out").or(&["o"]).with_variable("INFLUX_ORG"),
     Flag::value("org-id", "ID", "the organization, by its id").with_variable("INFLUX_ORG_ID"),
