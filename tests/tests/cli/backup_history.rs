@@ -184,7 +184,8 @@ fn keep_removes_only_old_leftovers_of_its_own_node() {
     make_old(&listed);
 
     backup(&sandbox, &node, &["--keep", "1"]);
-    let mut expected = [&foreign[..], &[recent, listed]].concat();
+    let next_share = listed.ancestors().nth(5).unwrap().join(".next-share");
+    let mut expected = [&foreign[..], &[recent, listed, next_share]].concat();
     expected.sort();
     assert_eq!(stored(&sandbox, "files"), expected);
 }

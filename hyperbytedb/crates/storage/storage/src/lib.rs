@@ -117,7 +117,9 @@ pub use error::{
     TaskRefusal, advise_config_file, config_flag, damaged_file_advice, merge_command,
     recover_command, set_aside_command, shell_flag,
 };
-pub use files::{FileHandle, PendingBytes, RemoteStore, is_data_file_name, is_day_name};
+pub use files::{
+    FileHandle, PendingBytes, RemoteStore, encode_name, is_data_file_name, is_day_name,
+};
 pub use formats::FormatVersions;
 pub use ids::{CatalogId, WalId};
 pub use lock::{DirectoryLock, LOCK_FILE};

@@ -3,13 +3,14 @@
 mod layout;
 mod prune;
 mod reuse;
+mod rotation;
 
 use std::collections::HashSet;
 use std::fs;
 use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::{Args, Subcommand};
 use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
@@ -27,7 +28,7 @@ use storage::{FileEntry, StorageError};
 
 pub(crate) use self::layout::{BackupLayout, StoredBackup, list_backup_names};
 use self::prune::prune_backups;
-use self::reuse::{check_all_stored, files_to_copy};
+use self::reuse::{check_all_stored, plan_copy};
 use super::rate_limit::RateLimit;
 use super::store::{FileStore, open_destination, open_store};
 use crate::node_directories::with_path;
@@ -37,6 +38,8 @@ use crate::synced_file::SyncingFile;
 const START_TIMEOUT: Duration = Duration::from_secs(600);
 /// The timeout for the first byte of a file.
 const FILE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The node ends a backup after ten minutes without a request, and verifying the stored files may take longer.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(60);
 /// The number of concurrent copies. One file can arrive while the disk or bucket stores another.
 const CONCURRENT_COPIES: usize = 4;
 /// The nice value of this process while it copies, so that a node on the same machine takes precedence.
@@ -49,7 +52,8 @@ const UNKNOWN_BACKUP: &str = "the node that answered does not know this backup. 
 /// Back up a running node, or list and verify backups.
 ///
 /// A backup is stored in a directory or in `s3://BUCKET/PREFIX`. Access to the S3 bucket is configured in `storage.s3`
-/// of `--config`. Files that an earlier backup has stored there are not copied again.
+/// of `--config`. Files that an earlier backup has stored there are not copied again. Each backup verifies about a
+/// seventh of those, and replaces the damaged ones.
 #[derive(Debug, Clone, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct BackupCommand {
@@ -150,11 +154,7 @@ pub(crate) fn create_backup(
 
     // If this fails, copying gets its normal share of CPU time, which is harmless.
     let _ignored = rustix::process::nice(NICENESS);
-    let result = copy_missing_files(command, &id, &backup, store).and_then(|copied| {
-        check_all_stored(&backup, store)?;
-        backup.write_manifest(store)?;
-        Ok(copied)
-    });
+    let result = store_backup(command, &id, &backup, store);
 
     if result.is_err() && layout == BackupLayout::Flat {
         // No later backup can use these files, and they may be what has filled the disk.
@@ -195,17 +195,62 @@ pub(crate) fn create_backup(
     Ok(())
 }
 
-/// Copies the missing files, several at a time. Returns their number and total size.
-fn copy_missing_files(
+/// Stores the files that are missing or damaged, and then the manifest. Returns the number and the total size of those
+/// files.
+fn store_backup(
     command: &BackupCommand,
     id: &str,
     backup: &StoredBackup,
     store: &FileStore,
 ) -> Result<(u64, u64), CommandError> {
-    let missing = files_to_copy(backup, store)?;
+    let rate_limit = RateLimit::new(command.max_mb_per_sec);
+    let mut last_request = Instant::now();
+    let plan = plan_copy(backup, store, |file| {
+        rate_limit.wait(file.bytes as usize);
+        if last_request.elapsed() >= KEEP_ALIVE_INTERVAL {
+            keep_alive(&command.connection, id);
+            last_request = Instant::now();
+        }
+    })?;
+
+    let copied = copy_files(command, id, backup, store, &plan.files)?;
+    for (key, damage) in &plan.damaged {
+        warn(&format!(
+            "warning: replaced {key}, whose earlier copy was damaged: {damage}. Check the disk of the backups, and \
+             their other files with `hyperbytedb backup verify`"
+        ));
+    }
+
+    check_all_stored(backup, store)?;
+    backup.write_manifest(store)?;
+    if let Some(share) = plan.share {
+        share.pass_on(store);
+    }
+    Ok(copied)
+}
+
+/// Any request for a file keeps a backup in progress, even one that names no file and gets 404.
+fn keep_alive(connection: &Connection, id: &str) {
+    let path = format!("/api/v1/backup?id={id}");
+    let mut request = RepeatableRequest::safe(Method::GET, &path, FILE_TIMEOUT);
+    request.repetition = Repetition::Never;
+    // If the node cannot be reached, the first download reports that.
+    if let Ok(mut session) = connection.session() {
+        let _ignored = session.fetch(&request);
+    }
+}
+
+/// Copies files from the node, several at a time. Returns their number and total size.
+fn copy_files(
+    command: &BackupCommand,
+    id: &str,
+    backup: &StoredBackup,
+    store: &FileStore,
+    missing: &[&FileEntry],
+) -> Result<(u64, u64), CommandError> {
     let bytes_missing = missing.iter().map(|file| file.bytes).sum();
     let (file_sender, file_receiver) = crossbeam_channel::unbounded();
-    for file in &missing {
+    for file in missing {
         file_sender.send(*file).map_err(|error| error.to_string())?;
     }
     drop(file_sender);

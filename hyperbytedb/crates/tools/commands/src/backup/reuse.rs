@@ -2,6 +2,8 @@
 //!
 //! A name and a length are not enough. A node that was reset to a snapshot, or a clone, can give a new file the name of
 //! a stored one if its clock is wrong. Older files may share a name even if it was right.
+//!
+//! A stored file may also have rotted, so each backup reads a [`Share`] of the files that it reuses.
 
 use std::collections::HashMap;
 
@@ -9,6 +11,7 @@ use client::output::{CommandError, warn};
 use file_store::CaseConflicts;
 use storage::FileEntry;
 
+use super::rotation::Share;
 use super::{StoredBackup, find_corruption_in_store, list_backup_names};
 use crate::store::FileStore;
 
@@ -18,42 +21,69 @@ enum Listed {
     Different { backup: String },
 }
 
-/// Returns the files that must be copied.
+/// What a backup has to copy.
+#[derive(Default)]
+pub struct CopyPlan<'a> {
+    pub files: Vec<&'a FileEntry>,
+    /// The keys of those that replace a damaged copy, each with what is wrong with that copy.
+    pub damaged: Vec<(String, String)>,
+    /// The share that was verified; `None` if the location had none of the files.
+    pub share: Option<Share>,
+}
+
+/// Finds the files that the location lacks, and the damaged ones in the share that is due.
 ///
 /// # Errors
-/// When one of them would replace a file that an earlier backup needs.
-pub fn files_to_copy<'a>(
+/// When one of them would replace a different file that an earlier backup needs.
+pub fn plan_copy<'a>(
     backup: &'a StoredBackup,
     store: &FileStore,
-) -> Result<Vec<&'a FileEntry>, CommandError> {
+    mut before_verifying: impl FnMut(&FileEntry),
+) -> Result<CopyPlan<'a>, CommandError> {
+    let mut plan = CopyPlan::default();
     let Some(directory) = backup.shared_dir() else {
-        return Ok(backup.manifest.files().collect());
+        plan.files.extend(backup.manifest.files());
+        return Ok(plan);
     };
     let lengths = store.list(&directory)?;
     let files = backup.manifest.files();
     let keyed = files.map(|file| (backup.file_key(file), file));
     let stored: HashMap<_, _> = keyed.filter(|(key, _)| lengths.contains_key(key)).collect();
     let listings = find_listings(store, &stored)?;
+    let share = Share::due(store, backup, &directory)?;
 
-    let mut missing = Vec::new();
     for file in backup.manifest.files() {
         let key = backup.file_key(file);
-        let listed = listings.get(&key);
-        if lengths.get(&key) == Some(&file.bytes)
-            && (matches!(listed, Some(Listed::Same)) || matches_checksums(store, &key, file)?)
-        {
-            continue;
+        let has_length = lengths.get(&key) == Some(&file.bytes);
+        match listings.get(&key) {
+            Some(Listed::Same) if has_length && !share.contains(file) => {}
+            Some(Listed::Same) => {
+                before_verifying(file);
+                if let Some(damage) = find_damage(store, &key, file) {
+                    plan.damaged.push((key, damage));
+                    plan.files.push(file);
+                }
+            }
+            _ if has_length && matches_checksums(store, &key, file)? => {}
+            Some(Listed::Different { backup }) => {
+                return Err(format!(
+                    "{key} has other contents in the backup {backup}, because the node was reset to a snapshot or has \
+                     a clone: back up to another location"
+                )
+                .into());
+            }
+            None => plan.files.push(file),
         }
-        if let Some(Listed::Different { backup }) = listed {
-            return Err(format!(
-                "{key} has other contents in the backup {backup}, because the node was reset to a snapshot or has a \
-                 clone: back up to another location"
-            )
-            .into());
-        }
-        missing.push(file);
     }
-    Ok(missing)
+
+    plan.share = (!stored.is_empty()).then_some(share);
+    Ok(plan)
+}
+
+/// A copy that cannot be read counts as damaged. It may be intact, but nothing is lost if the same bytes replace it, and
+/// a bad sector or an archived object must not stop all further backups.
+fn find_damage(store: &FileStore, key: &str, file: &FileEntry) -> Option<String> {
+    find_corruption_in_store(store, key, file).unwrap_or_else(|error| Some(error.to_string()))
 }
 
 /// Looks up files by their keys. Usually the newest backup lists them all, so the others are not read.
