@@ -1,6 +1,5 @@
 //! Opens the storage engine, and builds the services and routes on top of it.
 
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -92,7 +91,6 @@ pub struct NodeServices {
 impl NodeServices {
     /// Opens the storage engine.
     pub fn open(config: &Config, environment: Environment) -> Result<Self, AppError> {
-        warn_if_case_is_ignored(Path::new(&config.storage.data_dir));
         let engine = Arc::new(Engine::open_with(engine_config(config), environment)?);
         // A full disk must not prevent the start, because dropping data is the remedy.
         if config.auth.enabled
@@ -270,19 +268,6 @@ impl NodeServices {
             max_decompressed_body_bytes: config.server.decompressed_body_limit(),
             max_row_limit: config.query.max_row_limit,
         }))
-    }
-}
-
-fn warn_if_case_is_ignored(data_dir: &Path) {
-    match file_store::ignores_case(data_dir) {
-        Ok(false) => {}
-        Ok(true) => tracing::warn!(
-            directory = %data_dir.display(),
-            "the disk of storage.data_dir ignores the case of names, so measurements such as kWh and kwh share a \
-             directory, and their files can be mistaken for orphans: move the data to a disk that tells them apart"
-        ),
-        // A node must start on a full disk too.
-        Err(error) => tracing::debug!(%error, "cannot check whether the disk ignores case"),
     }
 }
 

@@ -21,5 +21,7 @@ fn names_that_differ_in_case_are_all_copied_on_an_ordinary_disk() {
         let files = find_files(&sandbox.path().join(location), ".parquet");
         assert_eq!(files.len(), 2, "{files:?}");
     }
-    assert!(!sandbox.log().contains("ignores the case"));
+    for name in ["kWh", "kwh"] {
+        assert!(sandbox.data_dir().join("d/autogen").join(name).is_dir());
+    }
 }

@@ -14,7 +14,7 @@ const PROBE_RANDOM_BYTES: usize = if cfg!(test) { 0 } else { 6 };
 ///
 /// # Errors
 /// When the disk cannot be written.
-pub fn ignores_case(directory: &Path) -> Result<bool> {
+fn ignores_case(directory: &Path) -> Result<bool> {
     let existing = directory
         .ancestors()
         .find(|ancestor| ancestor.is_dir())

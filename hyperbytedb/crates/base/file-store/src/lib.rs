@@ -20,7 +20,7 @@ pub use self::bucket::RemoteBucket;
 use self::directory::{PARTIAL_EXTENSION, list_recursively, remove_if_present};
 pub use self::error::StoreError;
 use self::error::WithPath;
-pub use self::letter_case::{CaseConflicts, ignores_case};
+pub use self::letter_case::CaseConflicts;
 
 type Result<T> = std::result::Result<T, StoreError>;
 /// The error of a caller's closure, or a [`StoreError`].

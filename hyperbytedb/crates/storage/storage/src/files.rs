@@ -27,7 +27,7 @@ pub use local::{
 };
 pub use name::{
     data_file_path, encode_name, is_data_file_name, is_day_name, parse_file_id, table_directory,
-    table_directory_of, with_next_file_id,
+    table_directory_of, usual_component, with_next_file_id,
 };
 pub use remote::{OBJECT_MISMATCH, PendingBytes, RemoteStore};
 pub use slot::{FAN_OUT, TimeSlot};

@@ -62,7 +62,8 @@ impl DeferredSweep {
     pub fn run(self, state: &EngineState) {
         let store = state.data_files.store();
         match store.listing() {
-            Ok(listing) => {
+            Ok(mut listing) => {
+                listing.adopt_spellings(self.cataloged.iter().map(String::as_str));
                 sweep(state, &listing, &self.cataloged, &self.evidence);
                 store.remove_empty_directories(&listing);
             }

@@ -97,7 +97,8 @@ fn rebuild(config: &EngineConfig, may_give_up_all: bool) -> Result<RecoveryRepor
 
     let store = LocalStore::open(&config.data_dir, Arc::new(NoFaults))?;
     let data = DataFiles::new(store, 0, 0);
-    let listing = data.store().listing()?;
+    let mut listing = data.store().listing()?;
+    listing.adopt_spellings(old.files.keys().chain(&old.garbage).map(String::as_str));
     listing.check_readable(old.files.keys().map(String::as_str))?;
 
     let entries = unknown_entries(&wal, &old)?;

@@ -15,7 +15,7 @@ use crate::clock::{SystemClock, WallClock};
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
-use crate::files::{LocalStore, encode_name, parse_file_id};
+use crate::files::{LocalStore, encode_name, parse_file_id, table_directory_of};
 use crate::ids::{CatalogId, WalId};
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
@@ -150,7 +150,10 @@ fn has_files_of_other_databases(data_dir: &Path, manifest: &Manifest) -> Result<
         .chain([system_databases::INTERNAL])
         .map(|name| format!("{}/", encode_name(name)))
         .collect();
-    let is_own = |path: &String| own.iter().any(|directory| path.starts_with(directory));
+    let is_own = |path: &String| {
+        let table = table_directory_of(path);
+        own.iter().any(|directory| table.starts_with(directory))
+    };
     Ok(!LocalStore::open_read_only(data_dir)?
         .list()?
         .iter()

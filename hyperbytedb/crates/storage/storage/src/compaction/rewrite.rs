@@ -389,9 +389,11 @@ impl<'a> OutputWriters<'a> {
 
         let id = self.state.next_file_id();
         let start = self.layout.start_time(index as u64);
+        let store = self.state.data_files.store();
+        let directory = store.claim_directory(&self.table.stored_name);
         FileSpec {
             id,
-            path: data_file_path(&self.table.stored_name, start, self.layout.length, id),
+            path: data_file_path(&directory, start, self.layout.length, id),
             fields: fields
                 .map(|(id, definition): (ColumnId, &ColumnDef)| FieldColumn {
                     id,

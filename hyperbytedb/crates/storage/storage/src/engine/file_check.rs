@@ -60,7 +60,7 @@ pub(super) fn check_files(
     let incomplete_tables = tables_of(damaged.iter().map(|file| file.path.as_str()));
     let (mut kept, garbage): (Vec<_>, Vec<_>) = garbage
         .into_iter()
-        .partition(|file| incomplete_tables.contains(table_directory_of(&file.path)));
+        .partition(|file| incomplete_tables.contains(&table_directory_of(&file.path)));
 
     cataloged.extend(garbage.iter().map(|file| file.path.clone()));
     orphans::sweep(state, listing, &cataloged, &evidence);
@@ -112,7 +112,7 @@ pub(super) fn check_reachable(
     listing.check_readable(files.iter().map(|file| file.path.as_str()))
 }
 
-fn tables_of<'a>(paths: impl Iterator<Item = &'a str>) -> HashSet<&'a str> {
+fn tables_of<'a>(paths: impl Iterator<Item = &'a str>) -> HashSet<String> {
     paths.map(table_directory_of).collect()
 }
 
@@ -144,7 +144,7 @@ fn record_recoverable(
     let mut recoverable: Vec<String> = missing
         .iter()
         .filter(|file| {
-            tables_with_orphans.contains(table_directory_of(&file.path)) || may_be_in_wal(file)
+            tables_with_orphans.contains(&table_directory_of(&file.path)) || may_be_in_wal(file)
         })
         .map(|file| file.path.clone())
         .collect();

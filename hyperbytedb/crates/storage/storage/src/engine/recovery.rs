@@ -101,7 +101,9 @@ pub(crate) fn recover(
         files: files.iter().map(|file| InputFile::new(file)).collect(),
     };
     let sweep = match listing {
-        Some(listing) => {
+        Some(mut listing) => {
+            let garbage_paths = garbage.iter().map(|file| &file.path);
+            listing.adopt_spellings(cataloged.iter().chain(garbage_paths).map(String::as_str));
             check_files(state, &listing, &files, garbage, cataloged, evidence)?;
             None
         }

@@ -3,6 +3,7 @@
 //! A data file appears under its name either complete or not at all: it is written under a temporary name, synced and
 //! renamed. The name is durable after [`LocalStore::sync_directories`], which a flush calls once for all its files.
 
+mod letter_case;
 mod listing;
 
 use std::collections::{BTreeSet, HashSet};
@@ -16,9 +17,11 @@ use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
 use rustix::fs::{AtFlags, statat};
 
+use self::letter_case::Spellings;
+use crate::catalog::record::TableName;
 use crate::error::{RepairSource, Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults, SyncTarget};
-use crate::files::ReadAt;
+use crate::files::{ReadAt, table_directory};
 
 pub use listing::DirectoryListing;
 
@@ -30,7 +33,12 @@ pub struct LocalStore {
     directory_lock: Mutex<()>,
     /// Disconnects when the sweep of [`LocalStore::begin_sweep`] ends.
     sweep_end: OnceLock<Receiver<()>>,
+    /// `None` if the disk is known to tell upper from lower case, or is only read.
+    spellings: Option<Mutex<Spellings>>,
 }
+
+/// A file that exists for a moment, to test the disk.
+const PROBE_FILE: &str = ".writable";
 
 /// The suffix of the marker file that stays on disk when a data file is evicted to the bucket.
 pub const EVICTED_SUFFIX: &str = ".away";
@@ -65,15 +73,22 @@ impl LocalStore {
         let io_error =
             |error: io::Error| StorageError::io("cannot use data directory", root, error);
         fs::create_dir_all(root).map_err(io_error)?;
-        let probe = root.join(".writable");
-        match File::create(&probe) {
-            Ok(_) => fs::remove_file(&probe).map_err(io_error)?,
+        let probe = root.join(PROBE_FILE);
+        let may_ignore_case = match File::create(&probe).map(drop) {
+            Ok(()) => {
+                let is_found = !is_absent(&root.join(PROBE_FILE.to_ascii_uppercase()));
+                fs::remove_file(&probe).map_err(io_error)?;
+                is_found
+            }
             // A node must start on a full disk, so that its data can be dropped.
-            Err(error) if error.kind() == io::ErrorKind::StorageFull => {}
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => true,
             Err(error) => return Err(io_error(error)),
-        }
+        };
+
         let root = root.canonicalize().map_err(io_error)?;
+        let spellings = may_ignore_case.then(|| Spellings::read(&root).map(Mutex::new));
         Ok(Self {
+            spellings: spellings.transpose().map_err(io_error)?,
             root,
             faults,
             directory_lock: Mutex::default(),
@@ -92,7 +107,17 @@ impl LocalStore {
             faults: Arc::new(NoFaults),
             directory_lock: Mutex::default(),
             sweep_end: OnceLock::new(),
+            spellings: None,
         })
+    }
+
+    /// The directory for the new files of a table. No other table gets it, even if the disk ignores case.
+    #[must_use]
+    pub fn claim_directory(&self, table: &TableName) -> String {
+        match &self.spellings {
+            Some(spellings) => spellings.lock().claim(table),
+            None => table_directory(table),
+        }
     }
 
     /// The location of a file, from its path in the catalog.

@@ -11,6 +11,8 @@ use crate::catalog::record::TableName;
 const ESCAPED_CHARS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 /// The maximum length of a path component that every file system accepts, leaving space for a suffix.
 const MAX_COMPONENT_BYTES: usize = 200;
+/// Begins the suffix of a [`variant`]. In a name, this character is encoded.
+const VARIANT_SEPARATOR: char = '~';
 /// The least number of digits in the id of a data file.
 const ID_DIGITS: usize = 12;
 
@@ -37,6 +39,21 @@ pub fn encode_name(name: &str) -> String {
     component
 }
 
+/// The path component for a name whose usual one differs only in case from that of another name.
+#[must_use]
+pub fn variant(name: &str) -> String {
+    let digest = fnv1a(name.as_bytes());
+    format!("{}{VARIANT_SEPARATOR}{digest:016x}", encode_name(name))
+}
+
+/// Turns a [`variant`] into the usual path component, and leaves any other as it is.
+#[must_use]
+pub fn usual_component(component: &str) -> &str {
+    component
+        .split_once(VARIANT_SEPARATOR)
+        .map_or(component, |(usual, _)| usual)
+}
+
 /// FNV-1a, 64 bits: distinguishes long names with the same prefix. A collision does no harm, since files also have a
 /// unique id and the catalog holds the full names.
 fn fnv1a(bytes: &[u8]) -> u64 {
@@ -45,11 +62,11 @@ fn fnv1a(bytes: &[u8]) -> u64 {
     })
 }
 
-/// Builds the path `{db}/{rp}/{measurement}/{YYYY-MM-DD}/{span}{id}.parquet`. The date is the day on which the file's
+/// Builds the path `{directory}/{YYYY-MM-DD}/{span}{id}.parquet`. The date is the day on which the file's
 /// time range begins. `span` is the hour (`HH-`) if the file covers less than a day, the number of days (`8d-`) if it
 /// covers more, and empty otherwise.
 #[must_use]
-pub fn data_file_path(table: &TableName, from_ns: i64, partition_ns: i64, id: u64) -> String {
+pub fn data_file_path(directory: &str, from_ns: i64, partition_ns: i64, id: u64) -> String {
     let (year, month, day) = points::calendar::date_from_days(from_ns.div_euclid(DAY_NS));
     let span = if partition_ns < DAY_NS {
         format!("{:02}-", from_ns.rem_euclid(DAY_NS) / 3_600_000_000_000)
@@ -58,11 +75,10 @@ pub fn data_file_path(table: &TableName, from_ns: i64, partition_ns: i64, id: u6
     } else {
         String::new()
     };
-    let directory = table_directory(table);
     format!("{directory}/{year:04}-{month:02}-{day:02}/{span}{id:0ID_DIGITS$}.parquet")
 }
 
-/// The directory that holds the days of a table.
+/// The usual directory for the days of a table.
 #[must_use]
 pub fn table_directory(table: &TableName) -> String {
     [&table.database, &table.policy, &table.measurement]
@@ -70,10 +86,12 @@ pub fn table_directory(table: &TableName) -> String {
         .join("/")
 }
 
-/// The [`table_directory`] in the path of a data file.
+/// The [`table_directory`] of a data file's table, even if the file lies in a [`variant`] of that directory.
 #[must_use]
-pub fn table_directory_of(path: &str) -> &str {
-    path.rsplitn(3, '/').last().unwrap_or(path)
+pub fn table_directory_of(path: &str) -> String {
+    let directory = path.rsplitn(3, '/').last().unwrap_or(path);
+    let components: Vec<&str> = directory.split('/').map(usual_component).collect();
+    components.join("/")
 }
 
 fn is_number(text: &str) -> bool {
@@ -152,13 +170,13 @@ mod tests {
         };
         for from_ns in [i64::MIN, -1, 0, i64::MAX] {
             for partition_ns in [DAY_NS / 24, DAY_NS, 512 * DAY_NS] {
-                let path = data_file_path(&table, from_ns, partition_ns, 9);
+                let path = data_file_path(&table_directory(&table), from_ns, partition_ns, 9);
                 let parts: Vec<&str> = path.split('/').collect();
                 assert!(is_day_name(parts[3]), "{path}");
                 assert!(is_data_file_name(parts[4]), "{path}");
                 assert_eq!(table_directory_of(&path), table_directory(&table));
 
-                let next = data_file_path(&table, from_ns, partition_ns, 10);
+                let next = data_file_path(&table_directory(&table), from_ns, partition_ns, 10);
                 assert_eq!(with_next_file_id(&path), next);
             }
         }

@@ -295,10 +295,9 @@ impl TableFlush<'_> {
         let partition_ns = self.split_rules.partition_ns;
         let start = slot.start(partition_ns);
         let length = slot.length(partition_ns);
-        Ok((
-            id,
-            data_file_path(&self.table.stored_name, start, length, id),
-        ))
+        let store = self.state.data_files.store();
+        let directory = store.claim_directory(&self.table.stored_name);
+        Ok((id, data_file_path(&directory, start, length, id)))
     }
 }
 

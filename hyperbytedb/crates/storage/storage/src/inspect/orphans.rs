@@ -38,11 +38,12 @@ impl Inspector {
     /// When one of them cannot be read.
     pub fn orphans(&self) -> Result<OrphanReport> {
         // List the disk first. A file that is being written is then either in the catalog or reported as recent.
-        let on_disk = self.store.listing()?;
+        let mut on_disk = self.store.listing()?;
         let records = CatalogRecords::load(&self.open_catalog()?)?;
         let cataloged: HashSet<&str> = records.paths().collect();
         let garbage: HashSet<&str> = records.garbage.iter().map(String::as_str).collect();
         on_disk.check_readable(records.paths())?;
+        on_disk.adopt_spellings(cataloged.union(&garbage).copied());
 
         let mut report = OrphanReport::default();
         for path in on_disk.paths().map(str::to_string) {

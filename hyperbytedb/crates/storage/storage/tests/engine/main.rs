@@ -29,6 +29,7 @@ mod file_series;
 mod formats;
 mod inspect;
 mod late_drops;
+mod letter_case;
 mod listing;
 mod long_texts;
 mod merging;

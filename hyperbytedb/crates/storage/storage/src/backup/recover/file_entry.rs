@@ -5,7 +5,7 @@ use percent_encoding::percent_decode_str;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::TableName;
 use crate::error::StorageError;
-use crate::files::ChecksumWriter;
+use crate::files::{ChecksumWriter, usual_component};
 use crate::parquet::access::DataFiles;
 use crate::parquet::described::read_columns;
 use crate::parquet::origin::FileOrigin;
@@ -20,7 +20,7 @@ pub(super) fn describe_fault(error: StorageError) -> String {
 
 /// Parses the table name from a file's path. Very long names are truncated in paths.
 pub(super) fn parse_table_name(path: &str) -> Option<TableName> {
-    let mut parts = path.split('/').map(|part| match part {
+    let mut parts = path.split('/').map(|part| match usual_component(part) {
         "%00empty" => Some(String::new()),
         part => Some(percent_decode_str(part).decode_utf8().ok()?.into_owned()),
     });
@@ -69,17 +69,17 @@ pub(super) fn read_file_entry(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::files::data_file_path;
+    use crate::files::{data_file_path, table_directory};
 
     #[test]
     fn table_name_round_trips_through_path() {
-        for name in ["cpu", "a/b", "..", "", "%00", "°C", "a b"] {
+        for name in ["cpu", "a/b", "..", "", "%00", "°C", "a b", "a~1"] {
             let table = TableName {
                 database: name.into(),
                 policy: "p".into(),
                 measurement: name.into(),
             };
-            let path = data_file_path(&table, 0, 86_400_000_000_000, 1);
+            let path = data_file_path(&table_directory(&table), 0, 86_400_000_000_000, 1);
             assert_eq!(parse_table_name(&path), Some(table));
         }
         assert_eq!(parse_table_name("a/b/c.parquet"), None);

@@ -164,7 +164,7 @@ fn judge_all<'a>(
         }
     }
 
-    let incomplete_tables: HashSet<&str> = verdicts
+    let incomplete_tables: HashSet<String> = verdicts
         .iter()
         .filter(|(_, verdict)| matches!(verdict, Verdict::Unreadable(_)))
         .map(|(path, _)| *path)
@@ -180,12 +180,12 @@ fn judge_all<'a>(
 
     for path in unknown {
         let directory = table_directory_of(path);
-        let is_complete = !old.is_doubtful() && !incomplete_tables.contains(directory);
+        let is_complete = !old.is_doubtful() && !incomplete_tables.contains(&directory);
         if old.garbage.contains(path) && is_complete {
             verdicts.push((path, Verdict::Garbage));
         } else {
             check_permission(data, path)?;
-            let table = tables.get(directory).copied().cloned();
+            let table = tables.get(&directory).copied().cloned();
             verdicts.push((path, judge_unknown(data, old, path, table)));
         }
     }

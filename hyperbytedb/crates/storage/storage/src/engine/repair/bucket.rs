@@ -77,7 +77,7 @@ impl BucketAnswer {
 
         let mut mirrored: HashMap<String, Vec<FileEntry>> = HashMap::new();
         for file in remote.list_mirrored()? {
-            let directory = table_directory_of(&file.path).to_string();
+            let directory = table_directory_of(&file.path);
             mirrored.entry(directory).or_default().push(file);
         }
         Ok(Self { lost, mirrored })
@@ -106,7 +106,7 @@ impl BucketAnswer {
     /// upload this one. It would delete them once this one has left the catalog.
     fn has_older_files(&self, state: &EngineState, finding: &Finding) -> bool {
         let file = &finding.file;
-        let Some(mirrored) = self.mirrored.get(table_directory_of(&file.path)) else {
+        let Some(mirrored) = self.mirrored.get(&table_directory_of(&file.path)) else {
             return false;
         };
         if mirrored.iter().any(|other| other.path == file.path) {

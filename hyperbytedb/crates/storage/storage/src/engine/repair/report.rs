@@ -65,7 +65,8 @@ pub struct DamagedFile {
 impl DamageReport {
     pub(super) fn new(state: &EngineState, findings: &[Finding]) -> Result<Self> {
         let orphans = state.inventory.orphans.lock().clone();
-        let tables_with_orphans: HashSet<&str> = orphans.paths().map(table_directory_of).collect();
+        let tables_with_orphans: HashSet<String> =
+            orphans.paths().map(table_directory_of).collect();
 
         let files = findings
             .iter()
@@ -79,7 +80,7 @@ impl DamageReport {
 }
 
 impl DamagedFile {
-    fn new(state: &EngineState, finding: &Finding, tables_with_orphans: &HashSet<&str>) -> Self {
+    fn new(state: &EngineState, finding: &Finding, tables_with_orphans: &HashSet<String>) -> Self {
         let file = &finding.file;
         let present_name = TableName::clone(&finding.table.name());
         let mut overlapping = finding.table.files();
@@ -101,7 +102,7 @@ impl DamagedFile {
             overlaps_older_file,
             may_have_intact_blocks: has_full_length && file.crc32c.len() > 1,
             may_be_in_wal: finding.in_wal != Coverage::Nothing,
-            may_be_in_orphans: tables_with_orphans.contains(table_directory_of(&file.path)),
+            may_be_in_orphans: tables_with_orphans.contains(&table_directory_of(&file.path)),
             obstacle: finding.obstacle.as_ref().map(ToString::to_string),
         }
     }

@@ -5,7 +5,7 @@
 //! Owners keep other things there too, such as backups. A file is the node's only if it has the depth, the day and the
 //! name of a data file.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io;
@@ -97,6 +97,26 @@ impl DirectoryListing {
         self.others.extend(entries.subdirectories);
         self.forbidden.extend(entries.forbidden);
         self.empty_day_directories.extend(entries.empty_directories);
+    }
+
+    /// Lists the catalog's files as the catalog spells them. On a disk that ignores case, a restore or an earlier release
+    /// may have put the files of `kwh` into the directory `kWh`, where they would count as both missing and orphans.
+    pub fn adopt_spellings<'a>(&mut self, cataloged: impl Iterator<Item = &'a str>) {
+        let unlisted: HashMap<String, String> = cataloged
+            .filter(|path| self.is_missing(path))
+            .flat_map(|path| [path.to_string(), format!("{path}{EVICTED_SUFFIX}")])
+            .filter(|path| self.root.join(path).exists())
+            .map(|path| (path.to_ascii_lowercase(), path))
+            .collect();
+        if unlisted.is_empty() {
+            return;
+        }
+
+        let respell = |(path, length): (String, Option<u64>)| {
+            let spelling = unlisted.get(&path.to_ascii_lowercase()).cloned();
+            (spelling.unwrap_or(path), length)
+        };
+        self.files = self.files.drain().map(respell).collect();
     }
 
     /// The paths of the node's files, in no particular order.
@@ -300,6 +320,28 @@ mod tests {
         assert_eq!(listing.evicted_files(), HashSet::from([path(2)]));
         let missing = [1, 2, 3, 4].map(|id| listing.is_missing(&path(id)));
         assert_eq!(missing, [false, false, false, true]);
+    }
+
+    #[test]
+    fn file_is_listed_as_the_catalog_spells_it_only_if_that_spelling_leads_to_it() {
+        let root = tempfile::tempdir().unwrap();
+        let path = |name: &str, id: u64| format!("db/rp/{name}/2026-01-01/{id:012}.parquet");
+        let marker = format!("{}{EVICTED_SUFFIX}", path("kWh", 3));
+        for path in [path("kWh", 1), path("kWh", 2), marker] {
+            write_file(root.path(), &path, 5);
+        }
+        let cataloged = [path("kWh", 1), path("kwh", 2), path("kwh", 3)];
+        let mut listing = DirectoryListing::read(root.path()).unwrap();
+
+        listing.adopt_spellings(cataloged.iter().map(String::as_str));
+        assert!(listing.is_missing(&path("kwh", 2)));
+
+        // As on a disk that ignores case, the second spelling leads to the directory without being listed.
+        symlink("kWh", root.path().join("db/rp/kwh")).unwrap();
+        listing.adopt_spellings(cataloged.iter().map(String::as_str));
+        assert!(!cataloged.iter().any(|path| listing.is_missing(path)));
+        assert_eq!(listing.paths().count(), 3);
+        assert_eq!(listing.evicted_files(), HashSet::from([path("kwh", 3)]));
     }
 
     #[test]
