@@ -111,7 +111,7 @@ groups:
         for: 0m
         labels: {severity: page}
         annotations:
-          summary: "A WAL was corrupt"
+          summary: "A WAL was corrupt or missing"
           description: "{{ $labels.instance }} may have lost acknowledged points."
           runbook_url: docs/repair/runbook.md#walcorrupt
       - alert: ClockDoubted

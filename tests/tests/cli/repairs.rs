@@ -472,3 +472,24 @@ fn gauges_of_the_alerts_show_a_missing_file_and_a_corrupt_wal_until_they_are_men
         ],
     );
 }
+
+#[test]
+fn node_without_its_wal_fails_its_health_check_until_the_named_file_is_removed() {
+    let sandbox = Sandbox::new().with("flush", "interval_secs", "3600");
+    let node = node_with_points(&sandbox);
+    node.client().write("d", "m v=2 2");
+    node.kill();
+    wipe(sandbox.path(), &["wal"]);
+
+    let node = sandbox.start();
+    let health = node.client().get("/health");
+    assert_eq!(health.status, 503);
+    assert_eq!(count(&node, "d"), 1);
+    let metrics = node.client().get("/metrics").text();
+    assert_mentions(&metrics, &["\nhyperbytedb_wal_corrupt 1"]);
+
+    let message = health.json()["message"].as_str().unwrap().to_string();
+    let (_, file) = message.split_once("and remove ").unwrap();
+    fs::remove_file(file).unwrap();
+    assert_eq!(node.client().get("/health").status, 200);
+}

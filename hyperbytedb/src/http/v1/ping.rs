@@ -255,6 +255,15 @@ fn warnings(probe: &HealthProbe<'_>) -> Vec<Finding> {
 
 /// Describes the data that this node has lost, if any. The node can still serve and store everything else.
 fn data_loss_message(engine: &Engine) -> Option<Finding> {
+    if let Some(path) = engine.missing_wal_file() {
+        let cause = "the WAL was missing at a start, so this node lacks the latest points from before that start";
+        let full = format!(
+            "{cause}. If the disk of storage.wal_dir is not mounted, stop the node and mount it. Otherwise write those \
+             points again if you can, and remove {}",
+            path.display()
+        );
+        return Some(Finding::new(cause, full));
+    }
     if let Some(copy_path) = engine.corrupt_wal_copy() {
         let cause = "the WAL was corrupt; this node's startup log lists what was lost";
         let full = format!(

@@ -32,5 +32,6 @@ systemctl start hyperbytedb
 has_days 28 29
 
 step import-latest
+step accept-missing-wal
 step check-repair
 has_days 28 29 30

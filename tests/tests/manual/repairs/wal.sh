@@ -49,5 +49,8 @@ fails 'would return' step merge-refused-wal
 has_days {1..10}
 # The merge cannot rule out that a corrupt WAL had further entries, and says so with its exit status.
 fails 'added 24' step merge-refused-wal '--merge=--merge --apply'
+fails 'WAL was missing' step health
+says after_ms= step find-missing-writes
+step accept-missing-wal
 step check-repair
 has_days {1..11}

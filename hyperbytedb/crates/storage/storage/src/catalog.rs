@@ -57,6 +57,7 @@ pub mod stream;
 pub mod task;
 mod transaction;
 mod upgrade;
+mod wal_reached;
 
 pub use transaction::CatalogTransaction;
 use transaction::{database_key, encode, table_key, with_number};

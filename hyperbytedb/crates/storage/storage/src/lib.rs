@@ -107,10 +107,10 @@ pub use digest::Digest;
 pub use disk::DiskFull;
 pub use engine::{
     AntiEntropyTable, Completeness, ContentStats, DamageReport, DamagedFile, DayFingerprint,
-    Engine, EngineStatus, Environment, FileList, FinishedFetch, LocalEntries, MemberFacts,
-    Obstacle, RepairError, ReplicateRequest, ReplicateResult, ReplicationPosition, Reservation,
-    Settlement, StartupProgress, StartupStep, StreamReader, Unsent, VerifiedFiles, WriteOptions,
-    WriteRequest,
+    Engine, EngineStatus, Environment, FileList, FinishedFetch, LocalEntries, MISSING_WAL_FILE,
+    MemberFacts, Obstacle, RepairError, ReplicateRequest, ReplicateResult, ReplicationPosition,
+    Reservation, Settlement, StartupProgress, StartupStep, StreamReader, Unsent, VerifiedFiles,
+    WriteOptions, WriteRequest,
 };
 pub use error::{
     CorrectionError, Loss, MigrationError, OrganizationError, RepairSource, Result, StorageError,

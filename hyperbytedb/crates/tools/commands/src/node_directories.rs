@@ -27,7 +27,7 @@ const KEPT_SUFFIXES: [&str; 3] = [".damaged", ".untrusted", ".unreadable"];
 const STORE_ID_DIGITS: usize = 6;
 /// What a node keeps next to its WAL and its catalog, in the notation of [`name_pattern`]. Directories for temporary
 /// files are left out, since the node clears them when it starts.
-const STORE_ENTRIES: [&str; 15] = [
+const STORE_ENTRIES: [&str; 16] = [
     "CURRENT",
     "IDENTITY",
     "MANIFEST-000000",
@@ -43,6 +43,7 @@ const STORE_ENTRIES: [&str; 15] = [
     "bucket-predecessors",
     "bucket-uploads",
     "first-start-incomplete",
+    storage::MISSING_WAL_FILE,
 ];
 /// Those of them that hardly any other program would create.
 const STORE_MARKERS: [&str; 3] = ["MANIFEST-000000", "OPTIONS-000000", "000000.sst"];

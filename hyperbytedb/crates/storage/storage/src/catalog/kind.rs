@@ -48,6 +48,7 @@ pub(super) enum RecordKind {
     PeerRuns = b'P',
     Lineage = b'G',
     PurgedTombstone = b'Y',
+    WalReached = b'H',
 }
 
 impl RecordKind {

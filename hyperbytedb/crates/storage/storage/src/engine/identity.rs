@@ -11,6 +11,8 @@ use std::iter::once;
 use std::sync::Arc;
 
 use crate::catalog::{CatalogIdentity, CatalogTransaction};
+use crate::config::SyncPolicy;
+use crate::engine::{corrupt_wal, missing_wal};
 use crate::error::{Result, StorageError, merge_command, shell_flag};
 use crate::faults::NoFaults;
 use crate::ids::{CatalogId, WalId};
@@ -33,7 +35,8 @@ pub(super) fn is_current_wal(state: &EngineState, flushed: u64) -> Result<bool> 
 
 /// In a cluster, the peers notice that a WAL has gone back.
 fn is_old_copy(state: &EngineState, flushed: u64) -> Result<bool> {
-    Ok(state.replication.source.is_none() && state.wal.end()? < flushed)
+    let reached = state.catalog.wal_reached()?.max(flushed);
+    Ok(state.replication.source.is_none() && state.wal.end()? < reached)
 }
 
 /// Reads the ids of the catalog and the WAL, and creates missing ones.
@@ -62,6 +65,7 @@ pub(super) fn load_or_create_identity(state: &EngineState, flushed: u64) -> Resu
             }
             keep_copy(state, wal_id)?;
         }
+        missing_wal::report_unflushed(state, flushed)?;
     }
 
     let identity = create_identity(state, stored, flushed)?;
@@ -94,16 +98,20 @@ fn continue_wal(
 /// The catalog keeps its own id, since that owns the mirror.
 ///
 /// A crash must not leave two different WAL ids, which a start would refuse. In between, the WAL therefore has none, but
-/// knows the catalog. The next start adopts it, finds it still behind, and begins again.
+/// knows the catalog. The next start adopts it.
 fn renew_wal_id(
     state: &EngineState,
     stored: CatalogIdentity,
     flushed: u64,
 ) -> Result<CatalogIdentity> {
     tracing::warn!(
-        "the WAL in storage.wal_dir ends before the last flush, so the latest points may be missing: it is an old \
-         copy, or a power failure has cost its unsynced entries. If its disk is not mounted, stop the node and mount it"
+        "the WAL in storage.wal_dir ends too early, so the latest points may be missing: it is an old copy, or a \
+         power failure has cost its unsynced entries. If its disk is not mounted, stop the node and mount it"
     );
+    // With another policy, the owner expects a power failure to cost entries. A corrupt WAL has its own report.
+    if state.config.sync == SyncPolicy::Always && corrupt_wal::retained_copy(state).is_none() {
+        missing_wal::report_unflushed(state, flushed)?;
+    }
 
     if let Some(checkpoint) = state.catalog.checkpoint() {
         state.wal.set_catalog_checkpoint(checkpoint)?;
@@ -116,6 +124,7 @@ fn renew_wal_id(
     };
     let mut transaction = CatalogTransaction::default();
     transaction.put_identity(&identity);
+    transaction.put_wal_reached(0);
     state.catalog.commit(transaction)?;
 
     state.wal.set_id(identity.wal_id, flushed)?;
@@ -151,6 +160,7 @@ fn create_identity(
     let identity = CatalogIdentity { catalog_id, wal_id };
     let mut transaction = CatalogTransaction::default();
     transaction.put_identity(&identity);
+    transaction.put_wal_reached(0);
     transaction.put_lineage(state.catalog.lineage()?);
     transaction.set_new(stored.is_none() && is_wal_empty && state.catalog.databases()?.is_empty());
     state.catalog.commit(transaction)?;

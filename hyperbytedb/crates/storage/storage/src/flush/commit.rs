@@ -47,6 +47,7 @@ pub(crate) fn commit(
         changes.replace_files(&table.stored_name, std::iter::empty(), files.iter());
     }
     changes.put_flush_position(&state.flush_position(position));
+    changes.put_wal_reached(positions.visible);
     if !wal_state.watermarks.is_empty() {
         changes.put_watermarks(&wal_state.watermarks);
     }

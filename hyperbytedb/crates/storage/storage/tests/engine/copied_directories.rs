@@ -1,5 +1,6 @@
 //! Starts and rebuilds in directories that were copied at different times.
 
+mod missing_wal;
 mod returning;
 mod wal_ends;
 

@@ -158,8 +158,9 @@ impl ScrapeHandler {
         update_process_metrics(sources);
         update_counters(&sources.statistics);
         update_engine_metrics(&sources.engine.status());
-        let is_wal_corrupt = sources.engine.corrupt_wal_copy().is_some();
-        set_gauge(names::WAL_CORRUPT, u64::from(is_wal_corrupt));
+        let has_lost_entries = sources.engine.corrupt_wal_copy().is_some()
+            || sources.engine.missing_wal_file().is_some();
+        set_gauge(names::WAL_CORRUPT, u64::from(has_lost_entries));
         update_query_metrics(sources);
         if let Some(cluster) = &sources.cluster {
             update_cluster_metrics(cluster);

@@ -346,7 +346,7 @@ const METRICS: &[Metric] = &[
     ),
     gauge(
         names::WAL_CORRUPT,
-        "1 while `/health` reports a corrupt WAL.",
+        "1 while `/health` reports a corrupt or missing WAL.",
     ),
     gauge(
         names::WAL_ENTRIES_LOST,
