@@ -25,6 +25,7 @@ mod influx;
 mod influx_2;
 mod influxd;
 mod inspect;
+mod killed_recover;
 mod letter_case;
 mod login;
 mod machine_takeover;

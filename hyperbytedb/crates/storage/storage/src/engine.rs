@@ -74,7 +74,7 @@ use crate::flush::schedule::flush_if_due;
 use crate::flush::truncate::truncate_before_stop;
 use crate::flush::worker::flush_loop;
 use crate::flush_plan::full_disk;
-use crate::kv::check_stores_unmixed;
+use crate::kv::{check_no_swap_interrupted, check_stores_unmixed};
 use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
 use crate::purge::purge_loop;
@@ -395,6 +395,7 @@ fn build_state(
     purge: PurgeQueue,
     deletes: DeleteQueue,
 ) -> Result<EngineState> {
+    check_no_swap_interrupted(&config)?;
     check_stores_unmixed(&config)?;
     let ballast = Ballast::new(&config);
     ballast.release_on_full_disks();

@@ -130,6 +130,11 @@ pub enum StorageError {
         recover_command("--from files")
     )]
     ForeignWal { path: PathBuf },
+    #[error(
+        "a rebuild was interrupted while it replaced the files in {path}. Nothing is lost: run {} again",
+        recover_command("--from files")
+    )]
+    InterruptedRebuild { path: PathBuf },
     #[error("the record of {description} is corrupt: {message}")]
     CorruptRecord {
         description: String,
@@ -403,6 +408,7 @@ impl StorageError {
             | StorageError::CorruptFilesNeedRepair { .. }
             | StorageError::PeersRecover { .. }
             | StorageError::ForeignWal { .. }
+            | StorageError::InterruptedRebuild { .. }
             | StorageError::OrphansNeedMerge { .. }
             | StorageError::AllFilesMissing { .. }
             | StorageError::NodeRunning { .. }

@@ -7,6 +7,7 @@
 mod directory;
 mod mixture;
 mod salvage;
+mod swap;
 mod tuning;
 
 use std::io::Error;
@@ -26,9 +27,10 @@ use crate::disk::free_bytes;
 use crate::error::{RepairSource, Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults, SyncTarget};
 
-pub use self::directory::StoreIdentity;
+pub use self::directory::{CURRENT_FILE, StoreIdentity};
 pub use self::mixture::{check_stores_unmixed, is_mixed, use_newest_manifest};
 pub use self::salvage::salvage_wal_records;
+pub use self::swap::{SwapPhase, check_no_swap_interrupted};
 pub use self::tuning::KvPurpose;
 
 type Database = DBWithThreadMode<MultiThreaded>;

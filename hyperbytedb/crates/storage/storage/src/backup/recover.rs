@@ -26,8 +26,8 @@ use self::old_wal::OldWal;
 pub use self::old_wal::WalState;
 pub use self::policies::LiftedDuration;
 use self::policies::OldestByPolicy;
-use self::replacement::Replacement;
 pub use self::replacement::create_numbered_directory;
+use self::replacement::{Replacement, undo_interrupted_swap};
 use super::{MANIFEST_FORMAT, Manifest, ManifestTable, restore};
 use crate::catalog::database::{DEFAULT_POLICY, Database, Policy};
 use crate::catalog::file::FileEntry;
@@ -92,6 +92,9 @@ pub fn recover_without_files(config: &EngineConfig) -> Result<RecoveryReport> {
 }
 
 fn rebuild(config: &EngineConfig, may_give_up_all: bool) -> Result<RecoveryReport> {
+    undo_interrupted_swap(&config.meta_dir)?;
+    undo_interrupted_swap(&config.wal_dir)?;
+
     let wal = OldWal::open(config)?;
     let mut old = OldCatalog::read(&config.meta_dir, &wal)?;
 

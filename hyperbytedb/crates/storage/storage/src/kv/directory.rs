@@ -11,7 +11,7 @@ use super::{KvPurpose, corruption_error};
 use crate::error::{Result, StorageError};
 
 /// The file that marks a complete database: RocksDB writes it last when it creates one. It names the MANIFEST.
-pub(super) const CURRENT_FILE: &str = "CURRENT";
+pub const CURRENT_FILE: &str = "CURRENT";
 /// The file with the random id that RocksDB gives a new database.
 const IDENTITY_FILE: &str = "IDENTITY";
 

@@ -1,10 +1,14 @@
 //! Builds a new WAL or catalog beside the old one, and then exchanges the two.
+//!
+//! The next rebuild undoes an exchange that was interrupted, and begins again with the old store. If it completed the
+//! exchange instead, the owner would never see the report, which names the files and the durations that were given up.
 
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::error::{Result, StorageError};
+use crate::kv::{CURRENT_FILE, SwapPhase};
 use crate::permanent_files::is_permanent_file;
 
 /// The subdirectories for the new store, and for a copy of the old one.
@@ -66,21 +70,76 @@ impl Replacement {
 
     /// Puts the new store in place of the old one, and returns the directory that holds the old one. Both must be closed.
     pub fn swap(self) -> Result<PathBuf> {
-        let old = create_numbered_directory(&self.store, OLD_DIRECTORY).map_err(|error| {
-            StorageError::io("cannot create a directory in", &self.store, error)
-        })?;
+        let store = &self.store;
+        let leaving = SwapPhase::RemovingOld.old_files(store);
+        fs::create_dir(&leaving)
+            .map_err(|error| StorageError::io("cannot create directory", &leaving, error))?;
+        let mut old_files = store_files(store)?;
+        old_files.sort_by_key(|file| !file.ends_with(CURRENT_FILE));
+        move_files(&old_files, &leaving)?;
 
-        // A store without this file is refused, so one that is partly moved does not count as whole.
-        let is_current = |file: &PathBuf| file.ends_with("CURRENT");
-        let mut old_files = store_files(&self.store)?;
-        old_files.sort_by_key(|file| !is_current(file));
-        move_files(&old_files, &old)?;
-
-        let mut new_files = store_files(self.path())?;
-        new_files.sort_by_key(is_current);
-        move_files(&new_files, &self.store)?;
-        Ok(old)
+        let replaced = SwapPhase::AddingNew.old_files(store);
+        rename_directory(store, &leaving, &replaced)?;
+        move_into_place(self.path(), store)?;
+        keep_old_files(store, &replaced)
     }
+}
+
+/// Puts the old store back if a rebuild was killed while neither it nor the new one was whole.
+pub(super) fn undo_interrupted_swap(store: &Path) -> Result<()> {
+    let Some(phase) = SwapPhase::find(store) else {
+        return Ok(());
+    };
+    let old_files = phase.old_files(store);
+
+    // The node may have run with a whole store since, so it must stay.
+    let current = store.join(CURRENT_FILE);
+    let is_whole = current
+        .try_exists()
+        .map_err(|error| StorageError::io("cannot read", current, error))?;
+    if is_whole {
+        return keep_old_files(store, &old_files).map(drop);
+    }
+
+    let leaving = SwapPhase::RemovingOld.old_files(store);
+    if phase == SwapPhase::AddingNew {
+        // The rebuild derives these files from the old ones again.
+        for file in store_files(store)? {
+            fs::remove_file(&file)
+                .map_err(|error| StorageError::io("cannot remove", file, error))?;
+        }
+        rename_directory(store, &old_files, &leaving)?;
+    }
+    move_into_place(&leaving, store)?;
+    fs::remove_dir(&leaving).map_err(|error| StorageError::io("cannot remove", leaving, error))
+}
+
+/// Moves `CURRENT` last, so that a store which is partly moved does not count as whole.
+fn move_into_place(source: &Path, store: &Path) -> Result<()> {
+    let (current, others): (Vec<_>, Vec<_>) = store_files(source)?
+        .into_iter()
+        .partition(|file| file.ends_with(CURRENT_FILE));
+    move_files(&others, store)?;
+    move_files(&current, store)
+}
+
+/// Gives the directory of the old files the name that it keeps, and returns that.
+fn keep_old_files(store: &Path, old_files: &Path) -> Result<PathBuf> {
+    let mut number = 1_u64;
+    loop {
+        let path = store.join(format!("{OLD_DIRECTORY}-{number}"));
+        if path.symlink_metadata().is_err() {
+            return rename_directory(store, old_files, &path).map(|()| path);
+        }
+        number += 1;
+    }
+}
+
+/// The name of a directory tells the phase, so it must not reach the disk before or after the files of another phase.
+fn rename_directory(store: &Path, from: &Path, to: &Path) -> Result<()> {
+    sync_directory(store)?;
+    fs::rename(from, to).map_err(|error| StorageError::io("cannot move", from, error))?;
+    sync_directory(store)
 }
 
 /// Creates `NAME-1` in a directory, or `NAME-2` if that exists, and so on.
@@ -115,8 +174,11 @@ fn move_files(files: &[PathBuf], target: &Path) -> Result<()> {
         fs::rename(file, target.join(file.file_name().unwrap_or_default()))
             .map_err(|error| StorageError::io("cannot move", file, error))?;
     }
+    sync_directory(target)
+}
 
-    File::open(target)
+fn sync_directory(path: &Path) -> Result<()> {
+    File::open(path)
         .and_then(|directory| directory.sync_all())
-        .map_err(|error| StorageError::io("cannot sync directory", target, error))
+        .map_err(|error| StorageError::io("cannot sync directory", path, error))
 }
