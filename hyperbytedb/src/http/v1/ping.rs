@@ -208,8 +208,8 @@ fn ready_message(probe: &HealthProbe<'_>) -> Finding {
         message.append("; ", &Finding::plain(skew));
     }
     if engine.is_clock_suspect() {
-        let suspicion = "the wall clock is far ahead of the expected time: expired points are not removed from disk \
-             until the clock is corrected or has been stable for a day";
+        let suspicion = "the wall clock is far ahead of the expected time: correct it, or confirm it if it is \
+             right. Until then, the points that have expired only by that clock stay on the disk";
         message.append("; ", &Finding::plain(suspicion.to_string()));
     }
     message

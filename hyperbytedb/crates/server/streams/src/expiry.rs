@@ -71,7 +71,7 @@ fn policy_and_time(engine: &Engine, stream: &Stream) -> Option<(Policy, Option<i
     // A suspect clock raises an alarm, which is only due if something can expire.
     let now_ns = match policy.duration_ns {
         0 => Some(engine.now_ns()),
-        _ => engine.expiry_time_ns(),
+        duration_ns => engine.expiry_time_ns(duration_ns),
     };
     Some((policy, now_ns))
 }

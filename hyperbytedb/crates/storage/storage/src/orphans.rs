@@ -296,8 +296,9 @@ fn forget_removed(state: &EngineState) {
 
 /// Returns false while the clock is not trusted.
 fn is_too_old(state: &EngineState, since: SystemTime) -> bool {
+    let retention_ns = i64::try_from(COPY_RETENTION.as_nanos()).unwrap_or(i64::MAX);
     state
-        .expiry_time_ns()
+        .expiry_time_ns(retention_ns)
         .and_then(|now_ns| system_time(now_ns).duration_since(since).ok())
         .is_some_and(|age| age >= COPY_RETENTION)
 }

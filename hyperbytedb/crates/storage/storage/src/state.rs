@@ -272,7 +272,7 @@ impl EngineState {
         if policy.duration_ns == 0 {
             return None;
         }
-        let now_ns = self.expiry_time_ns()?;
+        let now_ns = self.expiry_time_ns(policy.duration_ns)?;
         let retained_since = self.retained_since(policy, now_ns);
         let Some(unsent_ns) = self.oldest_unsent_ns(table, policy, progress) else {
             return Some(retained_since);

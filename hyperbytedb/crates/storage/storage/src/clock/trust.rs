@@ -3,7 +3,8 @@
 //!
 //! The expected time is the last trusted reading plus the time that the monotonic clock has measured since. A suspect
 //! clock is trusted again when it is corrected, when an operator confirms it, or after the node has watched it run
-//! steadily for a day. The last case keeps the disk of a node that was merely off for a month from filling up.
+//! steadily for a day. The last case keeps the disk of a node that was merely off for a month from filling up. It
+//! does not prove the clock right, so the points from before the jump still get their full time: see [`UnconfirmedJumps`].
 //!
 //! The state is stored in the catalog as a [`ClockRecord`]. It cannot be derived from the data, because writes under a
 //! wrong clock get versions from that clock.
@@ -12,6 +13,8 @@ use std::time::{Duration, Instant};
 
 use points::calendar::{DAY_NS, HOUR_NS};
 use serde::{Deserialize, Serialize};
+
+use super::jumps::UnconfirmedJumps;
 
 const MINUTE_NS: i64 = 60_000_000_000;
 
@@ -33,11 +36,13 @@ pub struct ClockReading {
 }
 
 /// The part of [`ClockTrust`] that survives restarts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClockRecord {
     /// The expected time when the record was made, in nanoseconds since 1970.
     pub trusted_ns: i64,
     pub suspect: Option<SuspectRecord>,
+    #[serde(default, skip_serializing_if = "UnconfirmedJumps::is_empty")]
+    pub jumps: UnconfirmedJumps,
 }
 
 /// The last reading of a suspect clock.
@@ -52,6 +57,7 @@ impl ClockRecord {
     /// Returns true if the record differs enough from the stored one to be worth a catalog write.
     pub fn supersedes(&self, stored: &Self) -> bool {
         match (self.suspect, stored.suspect) {
+            _ if self.jumps != stored.jumps => true,
             (None, None) => self.trusted_ns.abs_diff(stored.trusted_ns) >= HOUR_NS.unsigned_abs(),
             (Some(new), Some(old)) => new.wall_ns.abs_diff(old.wall_ns) >= MINUTE_NS.unsigned_abs(),
             _ => true,
@@ -115,6 +121,7 @@ pub struct ClockTrust {
     /// `None` on a node without data, until its clock first shows a valid time.
     trusted: Option<ClockReference>,
     suspect: Option<SuspectClock>,
+    jumps: UnconfirmedJumps,
 }
 
 impl ClockTrust {
@@ -131,6 +138,7 @@ impl ClockTrust {
                 reference: ClockReference::before_start(suspect.wall_ns, start),
                 steady_time: Duration::from_secs(suspect.steady_secs),
             }),
+            jumps: record.jumps,
         }
     }
 
@@ -149,11 +157,29 @@ impl ClockTrust {
                 });
                 false
             }
-            _ => {
-                self.confirm(now);
+            steady_time => {
+                self.track_jumps(now, steady_time);
+                self.trust(now);
                 true
             }
         }
+    }
+
+    /// Call it before a reading is trusted. `steady_time` is set if the reading ends a probation.
+    fn track_jumps(&mut self, now: ClockReading, steady_time: Option<Duration>) {
+        let lead_ns = self.lead_ns(now);
+        if lead_ns < -MAX_DRIFT_NS {
+            self.jumps.take_back(lead_ns.saturating_neg());
+        } else if let Some(steady_time) = steady_time.filter(|_| lead_ns > MAX_DRIFT_NS) {
+            let steady_ns = i64::try_from(steady_time.as_nanos()).unwrap_or(i64::MAX);
+            self.jumps
+                .add(now.wall_ns.saturating_sub(steady_ns), lead_ns);
+        }
+    }
+
+    /// The time by which something expires that lasts for `duration_ns`, when a trusted clock shows `wall_ns`.
+    pub fn expiry_time_ns(&self, wall_ns: i64, duration_ns: i64) -> i64 {
+        self.jumps.expiry_time_ns(wall_ns, duration_ns)
     }
 
     /// How long a suspect clock has run steadily; `None` if the clock is plausible.
@@ -170,16 +196,24 @@ impl ClockTrust {
         }
     }
 
-    /// Accepts a reading as correct.
+    /// Accepts a reading as correct, and with it all earlier jumps.
     pub fn confirm(&mut self, now: ClockReading) {
+        self.trust(now);
+        self.jumps = UnconfirmedJumps::default();
+    }
+
+    fn trust(&mut self, now: ClockReading) {
         self.trusted = Some(ClockReference::measured(now));
         self.suspect = None;
     }
 
     /// The whole hours by which a reading is ahead of the expected time.
     pub fn hours_ahead(&self, now: ClockReading) -> i64 {
-        self.trusted
-            .map_or(0, |trusted| trusted.lead_ns(now) / HOUR_NS)
+        self.lead_ns(now) / HOUR_NS
+    }
+
+    fn lead_ns(&self, now: ClockReading) -> i64 {
+        self.trusted.map_or(0, |trusted| trusted.lead_ns(now))
     }
 
     /// The state to store; `None` as long as nothing is known.
@@ -190,6 +224,7 @@ impl ClockTrust {
                 wall_ns: suspect.reference.reading.wall_ns,
                 steady_secs: suspect.steady_time.as_secs(),
             }),
+            jumps: self.jumps.clone(),
         })
     }
 }
@@ -242,6 +277,27 @@ mod tests {
         assert!(!node.run(23));
         assert!(node.run(1));
         assert!(node.run(1));
+    }
+
+    #[test]
+    fn expiry_follows_the_expected_time_through_restarts_further_jumps_and_their_correction() {
+        let mut node = TestNode::new();
+        let expiry_day = |node: &TestNode| {
+            (node.trust.expiry_time_ns(node.now.wall_ns, 30 * DAY_NS) - NOON) / DAY_NS
+        };
+
+        assert!(!node.jump(400 * DAY_NS));
+        assert!(node.run(24));
+        assert!(node.restart(2 * DAY_NS));
+        assert_eq!(expiry_day(&node), 3);
+
+        assert!(!node.restart(100 * DAY_NS));
+        assert!(node.run(24));
+        assert_eq!(expiry_day(&node), 4);
+
+        assert!(node.restart(-500 * DAY_NS));
+        assert_eq!(expiry_day(&node), 4);
+        assert!(node.trust.jumps.is_empty());
     }
 
     #[test]

@@ -59,7 +59,7 @@ impl Engine {
             return None;
         }
 
-        let mut cutoff_ns = state.retained_since(&old, state.expiry_time_ns()?);
+        let mut cutoff_ns = state.retained_since(&old, state.expiry_time_ns(old.duration_ns)?);
         for table in state.tables() {
             let stored = &table.stored_name;
             if stored.database == altered.stored_name() && stored.policy == *name {

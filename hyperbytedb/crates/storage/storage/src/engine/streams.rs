@@ -397,10 +397,11 @@ impl Engine {
         };
     }
 
-    /// The time by which points expire, in nanoseconds since 1970; `None` while the clock is suspect.
+    /// The time by which the points of a policy with this duration expire, in nanoseconds since 1970; `None` while the
+    /// clock is suspect.
     #[must_use]
-    pub fn expiry_time_ns(&self) -> Option<i64> {
-        self.state.expiry_time_ns()
+    pub fn expiry_time_ns(&self, duration_ns: i64) -> Option<i64> {
+        self.state.expiry_time_ns(duration_ns)
     }
 
     /// Returns true if streams should give up their expired points.

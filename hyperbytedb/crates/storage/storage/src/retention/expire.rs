@@ -148,6 +148,10 @@ fn removable_files(
         policy.filter(|policy| scope == RemovalScope::DeletedOrExpired && policy.duration_ns > 0);
     let expiry = expiring_policy
         .and_then(|policy| Some((state.removal_cutoff(&table.stored_name, &policy)?, policy)));
+    // Without the delay, the worker would wake every second for a file that only the wall clock takes for expired.
+    let delay_ns = expiry
+        .as_ref()
+        .map_or(0, |(_, policy)| state.expiry_delay_ns(policy.duration_ns));
     let inner = table.read();
     let is_removable = |file: &&Arc<FileHandle>| {
         let cutoff = expiry.as_ref().map(|(cutoff, _)| *cutoff);
@@ -162,6 +166,7 @@ fn removable_files(
             let end = next.saturating_mul(partition_ns);
             end.saturating_add(policy.duration_ns)
                 .saturating_add(PLANNING_GRACE_NS)
+                .saturating_add(delay_ns)
         };
         retained.into_iter().map(expiry_time).min()
     });

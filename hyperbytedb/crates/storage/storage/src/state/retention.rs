@@ -65,7 +65,7 @@ impl EngineState {
     /// catalogs have no record; the time of the newest write is used instead.
     pub fn resume_clock(&self) -> Result<()> {
         let stored = self.catalog.clock()?;
-        let record = stored.unwrap_or_else(|| {
+        let record = stored.clone().unwrap_or_else(|| {
             let tables = self.tables();
             let versions = tables.iter().map(|table| table.read().max_version());
             // The versions of migrated points are not timestamps.
@@ -80,7 +80,7 @@ impl EngineState {
                 .chain(migration_version);
             ClockRecord {
                 trusted_ns: versions.max().unwrap_or_default().time_ns(),
-                suspect: None,
+                ..ClockRecord::default()
             }
         });
         let trust = ClockTrust::resume(record, self.monotonic.now());
@@ -107,18 +107,26 @@ impl EngineState {
         self.check_clock_locked(&mut clock);
     }
 
-    /// The current time for expiring data, in nanoseconds since 1970; `None` while the clock is suspect.
-    pub fn expiry_time_ns(&self) -> Option<i64> {
+    /// The current time for expiring data that lasts for `duration_ns`, in nanoseconds since 1970; `None` while the clock
+    /// is suspect. After a jump that nobody has confirmed, it is earlier than the wall clock's.
+    pub fn expiry_time_ns(&self, duration_ns: i64) -> Option<i64> {
         let mut clock = self.retention.clock.lock();
         let trusted_ns = self.check_clock_locked(&mut clock);
         if trusted_ns.is_none() && !self.retention.is_suspended.swap(true, Ordering::Relaxed) {
             tracing::error!(
                 hours = clock.trust.hours_ahead(self.read_clocks()),
-                "the wall clock is too far ahead of the expected time: expired points stay on the disk until the \
-                 clock is corrected or confirmed, or has run steadily for 24 hours"
+                "the wall clock is too far ahead of the expected time: correct it, or confirm it if it is right. \
+                 Until then, the points that have expired only by that clock stay on the disk"
             );
         }
-        trusted_ns
+        trusted_ns.map(|wall_ns| clock.trust.expiry_time_ns(wall_ns, duration_ns))
+    }
+
+    /// How many nanoseconds [`Self::expiry_time_ns`] is behind the wall clock.
+    pub fn expiry_delay_ns(&self, duration_ns: i64) -> i64 {
+        let wall_ns = self.clock.now_ns();
+        let clock = self.retention.clock.lock();
+        wall_ns.saturating_sub(clock.trust.expiry_time_ns(wall_ns, duration_ns))
     }
 
     /// A time at or before all points of a table that a stream has neither sent nor given up; `None` if there are none.
@@ -173,10 +181,16 @@ impl EngineState {
         let now = self.read_clocks();
         let is_trusted = clock.trust.check(now);
         if is_trusted && self.retention.is_suspended.swap(false, Ordering::Relaxed) {
-            tracing::warn!("the wall clock is trusted again: expired points will be removed");
+            tracing::warn!(
+                "the wall clock is no longer suspect. If it was neither corrected nor confirmed, the points from \
+                 before its jump expire as if it had not jumped"
+            );
         }
         if let Some(record) = clock.trust.record(now.monotonic)
-            && clock.stored.is_none_or(|stored| record.supersedes(&stored))
+            && clock
+                .stored
+                .as_ref()
+                .is_none_or(|stored| record.supersedes(stored))
         {
             let mut changes = CatalogTransaction::default();
             changes.put_clock(&record);

@@ -226,18 +226,44 @@ fn node_with_one_point(directory: &Path) -> TestNode {
 }
 
 #[test]
-fn expiry_is_suspended_for_one_day_when_the_clock_is_ahead_at_startup() {
+fn clock_that_stays_ahead_is_suspect_for_a_day_but_earlier_points_get_their_full_duration() {
     let directory = tempfile::tempdir().unwrap();
     drop(node_with_one_point(directory.path()));
     let mut now = NOON + 100 * DAY;
-    for file_count in [1, 1, 0] {
+    for (hours, is_suspect, file_count) in [
+        (8, true, 1),
+        (8, true, 1),
+        (8, false, 1),
+        (5 * 24, false, 1),
+        (25, false, 0),
+    ] {
         let node = TestNode::open(directory.path(), now, |_| {});
         node.write("autogen", "other", "a", now);
-        node.advance(8 * HOUR);
+        node.advance(hours * HOUR);
         node.engine.expire().unwrap();
+        node.engine.compact(None).unwrap();
+        assert_eq!(node.engine.is_clock_suspect(), is_suspect);
         assert_eq!(node.file_stats("p").1, file_count);
         now = node.now();
     }
+}
+
+#[test]
+fn after_an_unconfirmed_jump_points_expire_by_the_expected_time_until_the_clock_is_confirmed() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = node_with_one_point(directory.path());
+    node.write("p", "m", "a", NOON - 6 * DAY);
+    node.engine.flush().unwrap();
+    node.clock.0.fetch_add(365 * DAY, Ordering::Relaxed);
+    node.engine.expire().unwrap();
+
+    node.advance(2 * DAY);
+    node.engine.expire().unwrap();
+    assert_eq!(node.file_stats("p"), (Some(NOON), 1));
+
+    node.engine.confirm_clock();
+    node.engine.expire().unwrap();
+    assert_eq!(node.file_stats("p").1, 0);
 }
 
 #[test]
