@@ -3,6 +3,7 @@
 mod lifecycle;
 mod model;
 mod receiver;
+mod restored;
 
 use std::net::UdpSocket;
 use std::time::Duration;

@@ -17,6 +17,7 @@ mod balancer;
 mod delivery;
 mod destination;
 mod registry;
+mod restored;
 mod statistics;
 mod worker;
 
@@ -25,11 +26,12 @@ use std::time::Instant;
 
 use parking_lot::{RwLock, RwLockWriteGuard};
 use points::Batch;
-use storage::Engine;
+use storage::{Engine, StorageError};
 
 use self::registry::DeliveryRegistry;
 
 pub use certificates::TlsError;
+pub use restored::{RestoreFilter, ScheduledResult};
 pub use statistics::SubscriptionStatistics;
 pub use worker::{DeliverySettings, DeliveryWorker};
 
@@ -62,15 +64,24 @@ struct EncodedPoints {
     count: u64,
     /// Points that arrived in another format and have names that line protocol cannot express.
     unprintable: u64,
+    /// Points that a [`RestoreFilter`] has left out.
+    withheld: u64,
 }
 
 impl EncodedPoints {
-    fn new(batch: &Batch) -> Self {
+    fn new(batch: &Batch, filter: Option<RestoreFilter>) -> Self {
         let mut lines = Vec::new();
         let mut count = 0;
         let mut unprintable = 0;
+        let mut withheld = 0;
         for table in &batch.tables {
+            let forwarded = filter.map(|filter| filter.forwarded_rows(table));
             for row in 0..table.times.len() {
+                if forwarded.as_ref().is_some_and(|forwarded| !forwarded[row]) {
+                    withheld += 1;
+                    continue;
+                }
+
                 let length = lines.len();
                 if table.write_row(row, &mut lines).is_ok() {
                     lines.push(b'\n');
@@ -85,6 +96,7 @@ impl EncodedPoints {
             lines,
             count,
             unprintable,
+            withheld,
         }
     }
 }
@@ -132,9 +144,42 @@ impl Subscriber {
         state.registry.read().is_some().then_some(target)
     }
 
+    /// The filter for the results of a job; `None` if this node was never restored.
+    ///
+    /// # Errors
+    /// When the catalog cannot be read.
+    pub fn restore_filter(
+        &self,
+        result: ScheduledResult,
+    ) -> Result<Option<RestoreFilter>, StorageError> {
+        let engine = &self.0.engine;
+        // A time in the future stems from a wrong clock, and would withhold all results until then.
+        let restored_ns = engine.restored_ns()?.filter(|ns| *ns <= engine.now_ns());
+        Ok(restored_ns.map(|restored_ns| RestoreFilter {
+            result,
+            restored_ns,
+        }))
+    }
+
     /// Queues points for the subscriptions that their policy has now.
-    pub fn publish(&self, target: &SubscriptionTarget, batch: &Batch, delivered_by: &str) {
-        let points = EncodedPoints::new(batch);
+    pub fn publish(
+        &self,
+        target: &SubscriptionTarget,
+        batch: &Batch,
+        delivered_by: &str,
+        filter: Option<RestoreFilter>,
+    ) {
+        let points = EncodedPoints::new(batch, filter);
+        if points.withheld > 0 {
+            tracing::info!(
+                database = target.stored_database,
+                policy = target.policy,
+                points = points.withheld,
+                "subscribers do not get these scheduled results, because their intervals began before this node was \
+                 restored"
+            );
+        }
+
         let delivered_by = match delivered_by {
             "" => self.identity(),
             delivered_by => format!("{delivered_by},{}", self.identity()),

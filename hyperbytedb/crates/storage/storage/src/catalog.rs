@@ -49,6 +49,7 @@ pub mod pin;
 mod purged_tombstones;
 pub mod record;
 pub mod refused_spans;
+mod restored;
 pub mod secret;
 mod series;
 pub mod snapshot;

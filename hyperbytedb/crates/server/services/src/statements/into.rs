@@ -18,6 +18,7 @@ use query::execute::{SelectIntoPart, execute_into};
 use query::expression::column::Column;
 use query::output::{SeriesChunk, SeriesKey, StatementOutput};
 use query::slices::{SliceLimit, Sliceable};
+use subscriber::ScheduledResult;
 use tokio::runtime::Handle;
 
 use self::integer_totals::advice_on_fractions;
@@ -116,6 +117,9 @@ impl<'a> IntoWriter<'a> {
             let mut destination = WriteDestination::pinned(pin, target.retention_policy.clone());
             // Totals are floats, but a client may have stored the earlier ones of their shard group as integers.
             destination.options.narrow_whole_floats = stores_totals;
+            if self.permit.is_none() {
+                destination.scheduled = Some(ScheduledResult::ContinuousQuery);
+            }
             destination
         });
         let target_group_ns = service.engine.with_schema(|schema| {

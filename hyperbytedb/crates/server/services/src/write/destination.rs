@@ -5,6 +5,7 @@ use replication::ConsistencyLevel;
 use storage::{
     Action, DatabasePin, MeasurementNames, OldNamePolicy, Reservation, Schema, WriteOptions,
 };
+use subscriber::ScheduledResult;
 
 use super::error::WriteError;
 
@@ -16,6 +17,8 @@ pub struct WriteDestination {
     pub options: WriteOptions,
     /// The number of nodes that must store the points.
     pub consistency: ConsistencyLevel,
+    /// Set if a continuous query or a task has computed the points.
+    pub scheduled: Option<ScheduledResult>,
 }
 
 impl WriteDestination {
@@ -30,6 +33,7 @@ impl WriteDestination {
                 ..WriteOptions::default()
             },
             consistency: ConsistencyLevel::Configured,
+            scheduled: None,
         }
     }
 

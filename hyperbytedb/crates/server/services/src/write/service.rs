@@ -331,6 +331,7 @@ impl WriteState {
             policy,
             mut options,
             consistency,
+            scheduled,
         } = destination;
         // Only durable entries are replicated, so the write would otherwise wait for the periodic sync.
         if let Some(cluster) = &self.cluster {
@@ -346,6 +347,11 @@ impl WriteState {
             }
             _ => None,
         };
+        let filter = match scheduled {
+            Some(result) if subscribed.is_some() => self.subscriber.restore_filter(result)?,
+            _ => None,
+        };
+
         let result = self
             .engine
             .write(storage::WriteRequest {
@@ -360,7 +366,7 @@ impl WriteState {
         match result {
             Ok(report) => {
                 if let (Some(target), Some(batch)) = (&subscribed, &report.stored) {
-                    self.subscriber.publish(target, batch, delivered_by);
+                    self.subscriber.publish(target, batch, delivered_by, filter);
                 }
                 self.statistics.points_written.add(report.rows as u64);
                 self.statistics

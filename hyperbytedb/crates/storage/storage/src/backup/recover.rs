@@ -28,7 +28,8 @@ pub use self::policies::LiftedDuration;
 use self::policies::OldestByPolicy;
 pub use self::replacement::create_numbered_directory;
 use self::replacement::{Replacement, undo_interrupted_swap};
-use super::{MANIFEST_FORMAT, Manifest, ManifestTable, restore};
+use super::restore::write_rebuilt_catalog;
+use super::{MANIFEST_FORMAT, Manifest, ManifestTable};
 use crate::catalog::database::{DEFAULT_POLICY, Database, Policy};
 use crate::catalog::file::FileEntry;
 use crate::catalog::organization::Organization;
@@ -146,7 +147,7 @@ fn rebuild(config: &EngineConfig, may_give_up_all: bool) -> Result<RecoveryRepor
     report.manifest.version = report.manifest.version.max(wal_version);
 
     if report.old_catalog == CatalogState::Lost {
-        restore(config, &report.manifest)?;
+        write_rebuilt_catalog(config, &report.manifest)?;
     } else {
         let old_catalog = replace_catalog(config, &report.manifest, garbage)?;
         report.replaced.push(old_catalog);
@@ -338,7 +339,7 @@ fn replace_catalog(
         meta_dir: replacement.path().to_path_buf(),
         ..config.clone()
     };
-    restore(&staging, manifest)?;
+    write_rebuilt_catalog(&staging, manifest)?;
 
     // The node's earlier backups stay its own.
     let mut transaction = CatalogTransaction::default();

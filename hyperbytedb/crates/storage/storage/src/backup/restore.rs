@@ -167,17 +167,32 @@ fn has_files_of_other_databases(data_dir: &Path, manifest: &Manifest) -> Result<
 /// When there is a catalog with databases, or a file is missing or corrupt.
 pub fn restore(config: &EngineConfig, manifest: &Manifest) -> Result<()> {
     let catalog = create_catalog(config, manifest)?;
+    record_restore(&catalog, manifest)?;
+    fill_catalog(&catalog, config, manifest)
+}
 
+/// Like [`restore`], for a node that has all its points. It therefore does not count as restored.
+pub(super) fn write_rebuilt_catalog(config: &EngineConfig, manifest: &Manifest) -> Result<()> {
+    fill_catalog(&create_catalog(config, manifest)?, config, manifest)
+}
+
+pub(super) fn record_restore(catalog: &Catalog, manifest: &Manifest) -> Result<()> {
+    let mut transaction = CatalogTransaction::default();
+    transaction.put_restored_ns(manifest.taken_ns);
+    catalog.commit_without_sync(transaction)
+}
+
+fn fill_catalog(catalog: &Catalog, config: &EngineConfig, manifest: &Manifest) -> Result<()> {
     let store = LocalStore::open_read_only(&config.data_dir)?;
     // The files were just copied or renamed, and a power loss must not leave the catalog without them.
     store.sync_directories(manifest.files().map(|file| file.path.as_str()))?;
     let data = DataFiles::new(store, 0, 0);
     data.set_evicted(data.store().evicted_files()?)?;
 
-    write_series(&catalog, &data, &table_files(manifest), |_, error| {
+    write_series(catalog, &data, &table_files(manifest), |_, error| {
         Err(error)
     })?;
-    write_records(&catalog, manifest)
+    write_records(catalog, manifest)
 }
 
 pub(super) fn create_catalog(config: &EngineConfig, manifest: &Manifest) -> Result<Catalog> {

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::Manifest;
-use super::restore::{create_catalog, table_files, write_records, write_series};
+use super::restore::{create_catalog, record_restore, table_files, write_records, write_series};
 use crate::catalog::CatalogTransaction;
 use crate::catalog::corruption::Corruption;
 use crate::config::EngineConfig;
@@ -59,6 +59,7 @@ pub fn restore_from_bucket(
         transaction.set_corruption(path, Some(&Corruption::skipped()));
     }
     catalog.commit_without_sync(transaction)?;
+    record_restore(&catalog, manifest)?;
     write_records(&catalog, manifest)?;
     Ok(skipped)
 }

@@ -49,6 +49,7 @@ pub(super) enum RecordKind {
     Lineage = b'G',
     PurgedTombstone = b'Y',
     WalReached = b'H',
+    Restored = b'Z',
 }
 
 impl RecordKind {

@@ -12,6 +12,14 @@ impl Engine {
         self.state.writer(Mark(0)).origin
     }
 
+    /// When this node first started after a restore, in nanoseconds since 1970; `None` if it was never restored.
+    ///
+    /// # Errors
+    /// When the catalog cannot be read.
+    pub fn restored_ns(&self) -> Result<Option<i64>> {
+        self.state.catalog.restored_ns()
+    }
+
     /// Answers an export that has `copy_mark`. The new mark covers all files and deletes that were read before the call.
     ///
     /// # Errors

@@ -162,6 +162,11 @@ fn create_identity(
     transaction.put_identity(&identity);
     transaction.put_wal_reached(0);
     transaction.put_lineage(state.catalog.lineage()?);
+    if stored.is_none()
+        && let Some(backup_ns) = state.catalog.restored_ns()?
+    {
+        transaction.put_restored_ns(backup_ns.max(state.clock.now_ns()));
+    }
     transaction.set_new(stored.is_none() && is_wal_empty && state.catalog.databases()?.is_empty());
     state.catalog.commit(transaction)?;
     Ok(identity)

@@ -87,6 +87,12 @@ impl Footprint {
         reads.map(|read| read.times)
     }
 
+    /// The earliest time for which the run has asked for points; `None` if it has read nothing.
+    #[must_use]
+    pub fn read_from_ns(&self) -> Option<i64> {
+        self.reads.iter().map(|read| read.times.first).min()
+    }
+
     #[must_use]
     pub fn has_reads(&self) -> bool {
         !self.reads.is_empty()

@@ -18,6 +18,7 @@ use query::error::QueryError;
 use query::memory_budget::Reservation;
 use query::read::Snapshot;
 use storage::{Action, Bucket, DatabasePin, PolicyName, ResourceId, Schema, TimeSpan};
+use subscriber::ScheduledResult;
 use tokio::runtime::Handle;
 
 use super::batch::to_batch;
@@ -315,7 +316,11 @@ impl Storage for NodeStorage<'_> {
         self.snapshots.lock().remove(&bucket.id);
 
         let batch = to_batch(points).map_err(to_flux)?;
-        let destination = WriteDestination::pinned(bucket.database, Some(bucket.policy));
+        let mut destination = WriteDestination::pinned(bucket.database, Some(bucket.policy));
+        destination.scheduled = self
+            .task
+            .and_then(|task| task.footprint.lock().read_from_ns())
+            .map(|read_from_ns| ScheduledResult::Task { read_from_ns });
         let identity = self.identity.clone();
         let write = self.service.write.store(identity, destination, batch);
         let result = Handle::current().block_on(write);
