@@ -6,7 +6,7 @@ use storage::Engine;
 
 use super::common::error::HttpError;
 use super::common::request::RequestParameters;
-use super::route_table::{self, RouteAction};
+use super::route_table::{self, ClusterOperation, RouteAction};
 
 /// The parameters that say what a request is about. Any other may be a secret.
 const LOGGED_PARAMETERS: [&str; 4] = ["bucket", "bucketID", "db", "database"];
@@ -43,6 +43,8 @@ impl FailedRequest<'_> {
             | RouteAction::BucketV2
             | RouteAction::Management
             | RouteAction::Backup
+            | RouteAction::Repair
+            | RouteAction::Cluster(ClusterOperation::AcceptLoss)
             | RouteAction::Correct
             | RouteAction::Migration => self.method != Method::GET,
             _ => false,

@@ -53,6 +53,7 @@ fn comparison_that_is_true_only_because_its_key_is_no_tag_is_refused() {
         "FROM m WHERE hots = 'a'",
         "FROM m WHERE hots != ''",
         "FROM m WHERE hots =~ /a/",
+        "FROM m WHERE hots != 'a' AND hots != ''",
         "FROM absent WHERE hots != 'a'",
         "WHERE _name = 'absent' AND hots != 'a'",
     ] {
@@ -76,7 +77,7 @@ fn delete_with_a_policy_parameter_is_refused_exactly_if_it_has_points_in_another
     for (policy, statement) in [
         ("misspelt", "DELETE FROM raw"),
         ("autogen", "DELETE WHERE time < 15"),
-        ("autogen", "DELETE FROM autogen.raw, m"),
+        ("autogen", "DELETE FROM archive.raw, m"),
         ("autogen", "DROP SERIES WHERE host = 'a'"),
         ("autogen", "DROP MEASUREMENT m"),
     ] {
@@ -106,4 +107,25 @@ fn delete_with_an_empty_policy_parameter_reaches_all_policies() {
     assert_eq!(error_with_policy(node.client(), "", "DELETE FROM m"), None);
 
     assert_eq!(counts(node.client()), [0, 0]);
+}
+
+#[test]
+fn tag_of_a_policy_or_measurement_that_a_comparison_does_not_reach_is_no_excuse() {
+    let sandbox = Sandbox::new();
+    let node = start_with_archive(&sandbox);
+    let client = node.client();
+    client.write("d", "other,room=x v=1 20");
+    let lines = "m,dc=x v=1 10";
+    client
+        .send("POST", "/write?db=d&rp=archive", &[], lines)
+        .unwrap();
+
+    for statement in [
+        "DELETE FROM m WHERE dc != 'x' AND time > 15",
+        "DELETE WHERE (_name = 'm' AND room != 'x' OR _name = 'other' AND room = 'y') AND time > 15",
+    ] {
+        let error = error_with_policy(client, "autogen", statement).expect(statement);
+        assert!(error.contains("is no tag of the selected"), "{error}");
+    }
+    assert_eq!(counts(client), [2, 2]);
 }

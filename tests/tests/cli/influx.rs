@@ -489,5 +489,7 @@ fn url_variable_names_the_node_of_both_clients_unless_a_flag_does() {
         1,
         "HYPERBYTEDB_URL",
     );
+    let mut encrypted = with_variable(node.url(), &["-ssl", "-execute", "SHOW DATABASES"]);
+    assert_failure(&mut encrypted, 1, &format!("https://{}", node.address()));
     tools::run(influx(&sandbox, &node, &statement).env("HYPERBYTEDB_URL", "http://"));
 }

@@ -102,7 +102,7 @@ fn provisioning_script_cuts_ids_and_tokens_out_of_tables() {
         influx write -t $writer -b bran -p us 'm,sack=a v=1 1900000000000000'
         printf 'ignored\nm,b,2,1900000001\n' | influx write -t $writer --bucket-id $bran -p s --skipHeader 1 \
             --header '#datatype measurement,tag,double,dateTime:number' --header m,sack,v,time
-        influx delete -t $writer -b bran --start 2030-01-01T00:00:00Z --stop 2031-01-01T00:00:00Z -p 'sack="a"'
+        influx delete -b bran --start 2030-01-01T00:00:00Z --stop 2031-01-01T00:00:00Z -p 'sack="a"'
         influx user create -n otto -p long-enough >/dev/null
         all=$(influx auth create --all-access -u otto --hide-headers | awk '{print $2}')
         influx query -t $all --raw 'from(bucket: "bran") |> range(start: 0, stop: 2031-01-01) |> keep(columns: ["_value"])' | grep ^,, | tr -d '\r'

@@ -195,7 +195,7 @@ fn select_into_waits_for_earlier_writes_without_a_slot_unless_it_has_a_time_cond
 }
 
 #[test]
-fn select_into_on_a_stale_node_copies_and_stops_the_drop_but_only_warns_of_a_silent_member() {
+fn select_into_on_a_stale_node_or_beside_a_silent_member_copies_and_stops_the_drop() {
     let (mut cluster, link) = start_cluster(SHORT_WAIT);
     let script = format!("{COPY}; DROP MEASUREMENT m");
     let assert_drop_is_stopped = |client: &Client, reason: &str| {
@@ -213,8 +213,10 @@ fn select_into_on_a_stale_node_copies_and_stops_the_drop_but_only_warns_of_a_sil
 
     // This waits for an election, if one is needed.
     cluster.change_schema(PUNCTUAL, "", "CREATE DATABASE other");
-    let response = cluster.client(PUNCTUAL).query("d", &script);
-    let copy = &response["results"][0];
+    let script = format!("{COPY}; {COUNT}; DROP MEASUREMENT m");
+    let response = results(cluster.client(PUNCTUAL), &script);
+    assert_mentions(&response[2]["error"].to_string(), "nothing was removed");
+    let copy = &response[0];
     assert_eq!(copy["series"][0]["values"][0][1], 103);
     assert_mentions(&copy["messages"].to_string(), "node 3 at");
 }
@@ -295,12 +297,6 @@ fn consecutive_copies_share_one_wait_and_its_warning_until_another_statement() {
         started.elapsed() >= 2 * WAIT,
         "the last copy has not waited"
     );
-
-    let client = cluster.client(leader);
-    let before = results(client, COUNT);
-    let after_copy = results(client, &format!("{COPY}; {COUNT}; DROP DATABASE d"));
-    assert_mentions(&after_copy[2]["error"].to_string(), "nothing was removed");
-    assert_eq!(results(client, COUNT), before);
 }
 
 #[test]

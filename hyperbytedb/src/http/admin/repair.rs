@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use change_log::{Actor, ChangeLine};
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 use storage::Engine;
@@ -30,7 +31,8 @@ pub async fn handle(
     let body = request.decompressed_body().await?;
 
     let engine = engine.clone();
-    let answer = tokio::task::spawn_blocking(move || step.run(&engine, &body))
+    let actor = request.actor();
+    let answer = tokio::task::spawn_blocking(move || step.run(&engine, &actor, &body))
         .await
         .map_err(|_| HttpError::Internal)??;
     Ok(json(StatusCode::OK, &answer))
@@ -60,7 +62,7 @@ impl Step {
         }
     }
 
-    fn run(self, engine: &Engine, body: &[u8]) -> Result<Value, HttpError> {
+    fn run(self, engine: &Engine, actor: &Actor, body: &[u8]) -> Result<Value, HttpError> {
         let answer = match self {
             Self::Verify { first_id } => engine.verify_files(first_id).map(|files| json!(files)),
             Self::Report => engine.report_damage().map(|report| json!(report)),
@@ -71,7 +73,12 @@ impl Step {
                 let paths: Vec<String> = serde_json::from_slice(body).map_err(|error| {
                     HttpError::Body(format!("the body must be a JSON array of paths: {error}"))
                 })?;
-                engine.give_up_files(&paths).map(|paths| json!(paths))
+                let given_up = engine.give_up_files(&paths);
+                let what = format!("DROP FILES {}", paths.join(", "));
+                engine
+                    .with_schema(|schema| ChangeLine::new(&what, actor, schema))
+                    .write(&given_up);
+                given_up.map(|paths| json!(paths))
             }
         };
         Ok(answer?)

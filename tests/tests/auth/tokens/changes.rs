@@ -304,6 +304,10 @@ fn refusal_names_the_missing_right_and_is_logged_once_with_its_token() {
             "read:buckets/",
         ),
         (sensor.query("first", "DELETE FROM m"), "READ on first"),
+        (
+            client.with("pump:password").query("first", "DELETE FROM m"),
+            "READ on first",
+        ),
         (agent.api("DELETE", &bucket, &Value::Null), "read:buckets/"),
         (
             client.api("DELETE", &bucket, &Value::Null),

@@ -32,7 +32,9 @@ async function main() {
   await write(agent, 'readings')
   await assert.rejects(write(agent, 'first'), { statusCode: 403, code: 'forbidden' })
   const range = { start: '2023-11-14T22:13:20Z', stop: '2023-11-14T22:13:21Z', predicate: '_measurement="m"' }
-  await new DeleteAPI(agent).postDelete({ org: 'home', bucket: 'readings', body: range })
+  const request = { org: 'home', bucket: 'readings', body: range }
+  await assert.rejects(new DeleteAPI(agent).postDelete(request), { statusCode: 403 })
+  await new DeleteAPI(operator).postDelete(request)
   await tokens.deleteAuthorizationsID({ authID: token.id })
   await assert.rejects(write(agent, 'readings'), { statusCode: 401 })
   process.stdout.write('all good\n')

@@ -52,7 +52,9 @@ writer = agent.write_api(write_options=SYNCHRONOUS)
 writer.write("readings", record=[f"m v={n}u {1700000000 + n}" for n in range(3)], write_precision="s")
 assert status_of(lambda: writer.write("first", record="m v=1")) == 403
 assert status_of(lambda: writer.write("readings", record="m v=true 1700000000", write_precision="s")) == 422
-agent.delete_api().delete("2023-11-14T22:13:20Z", "2023-11-14T22:13:21Z", '_measurement="m"', bucket="readings")
+selection = ("2023-11-14T22:13:20Z", "2023-11-14T22:13:21Z", '_measurement="m"')
+assert status_of(lambda: agent.delete_api().delete(*selection, bucket="readings")) == 403
+operator.delete_api().delete(*selection, bucket="readings")
 tokens.delete_authorization(token)
 assert status_of(lambda: writer.write("readings", record="m v=1u")) == 401
 

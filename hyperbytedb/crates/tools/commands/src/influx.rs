@@ -162,9 +162,7 @@ impl InfluxCommand {
     fn run(self) -> Result<ExitCode, CommandError> {
         let flags = &self.flags;
         let mut connection = self.connection;
-        if !names_address(flags)
-            && let Some(url) = preferred_address()?
-        {
+        if let Some(url) = preferred_address(flags)? {
             connection = connection.with_url(url);
         }
 
@@ -205,19 +203,29 @@ impl InfluxCommand {
 }
 
 /// The address that takes the place of the default one.
-fn preferred_address() -> Result<Option<Url>, CommandError> {
-    match address_from_variable()? {
-        Some(url) => Ok(Some(url)),
-        None => Ok(login::take_address()?),
+fn preferred_address(flags: &GoFlags) -> Result<Option<Url>, CommandError> {
+    match address_from_variable(flags)? {
+        None if !names_address(flags) => Ok(login::take_address()?),
+        url => Ok(url),
     }
 }
 
-/// The node that the other commands act on. Ignoring it would send a delete to a node that nothing has named.
-fn address_from_variable() -> Result<Option<Url>, CommandError> {
-    let url = environment_variable("HYPERBYTEDB_URL").map(|text| parse_database_url(&text));
-    Ok(url
-        .transpose()
-        .map_err(|error| format!("HYPERBYTEDB_URL: {error}"))?)
+/// The node that the other commands act on, unless a flag names another. Ignoring it would send a delete to a node that
+/// nothing has named. `-ssl` alone names no node, but still asks for encryption.
+fn address_from_variable(flags: &GoFlags) -> Result<Option<Url>, CommandError> {
+    let names_node = ["host", "port", "path-prefix", "socket"]
+        .iter()
+        .any(|flag| flags.is_set(flag) || flags.is_blank(flag));
+    let Some(text) = environment_variable("HYPERBYTEDB_URL").filter(|_| !names_node) else {
+        return Ok(None);
+    };
+
+    let mut url = parse_database_url(&text).map_err(|error| format!("HYPERBYTEDB_URL: {error}"))?;
+    if flags.is_set("ssl") {
+        url.set_scheme("https")
+            .map_err(|()| "HYPERBYTEDB_URL: -ssl needs an http or https URL")?;
+    }
+    Ok(Some(url))
 }
 
 /// Runs the lines of `script`. Without one, reads standard input, or opens a prompt if that is a terminal.

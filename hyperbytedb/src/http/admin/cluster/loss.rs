@@ -1,5 +1,7 @@
 //! `/cluster/accept-loss`.
 
+use change_log::ChangeLine;
+use influxql::quote_ident;
 use proto::routes::AcceptedLosses;
 use proto::v1::MeasurementName;
 use replication::Cluster;
@@ -28,8 +30,17 @@ pub(super) async fn accept(
     check_exists(&cluster.engine, &name.database, None)?;
 
     let response = cluster.replicator.clone().accept_loss(name.clone()).await;
-    let response = response.map_err(|status| cluster.convert_error(status))?;
-    let accepted = response.into_inner().descriptions;
+    let response = response.map_err(|status| cluster.convert_error(status));
+    let what = format!(
+        "ACCEPT LOSS OF {} ON {}",
+        quote_ident(&name.measurement),
+        quote_ident(&name.database)
+    );
+    cluster
+        .engine
+        .with_schema(|schema| ChangeLine::new(&what, &request.actor(), schema))
+        .write(&response);
+    let accepted = response?.into_inner().descriptions;
 
     let tables = cluster
         .engine

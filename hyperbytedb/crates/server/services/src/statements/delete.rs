@@ -20,7 +20,7 @@ use regex::Regex;
 use replication::{Duty, ReplicationError, check_duty};
 use storage::{Engine, MeasurementScope, SchemaChange, SeriesPredicate, Table, TimeSpan};
 
-use self::keys::{check_keys_are_known, find_unknown_key, no_tag_error, refers_to_field};
+use self::keys::{check_keys_are_known, guard_absent_tags, refers_to_field};
 use self::name_condition::NameCondition;
 use self::predicate::{stored_pattern, to_predicate};
 use self::request_policy::NamedPolicies;
@@ -58,7 +58,9 @@ pub(super) fn execute(
         Some(ScopedStatement::Deletes(parts)) => parts.as_slice(),
         _ => &unscoped,
     };
-    let sources = &series_to_delete(statement)?.sources;
+    let scopes = delete_scopes(&series_to_delete(statement)?.sources)?;
+    // This comes before the tables are read, since the missing points may arrive meanwhile.
+    let completeness = check_node_is_complete(engine);
 
     let mut deletes = Vec::new();
     for (database, part) in parts {
@@ -67,12 +69,14 @@ pub(super) fn execute(
             ..context.clone()
         };
         for delete in plan(part, schema_context, &part_context)? {
-            match engine.with_schema(|schema| NamedPolicies::find(sources, context, schema)) {
+            match engine.with_schema(|schema| NamedPolicies::find(&scopes, context, schema)) {
                 Some(named) => deletes.extend(named.confine(delete, engine)?),
                 None => deletes.push(delete),
             }
         }
     }
+
+    guard_absent_tags(&mut deletes, &completeness, engine)?;
 
     for delete in deletes {
         permit.verify(engine)?;
@@ -197,7 +201,7 @@ fn split_by_condition(
 ) -> Result<Vec<(DeleteScope, SeriesPredicate)>, QueryError> {
     // This comes before the tables are read, since the missing points may arrive meanwhile.
     check_keys_are_known(condition, &scopes, engine, database)?;
-    let completeness = check_node_is_complete(engine);
+    let is_complete = check_node_is_complete(engine).is_ok();
 
     let predicate = to_predicate(condition);
     let name_condition = match &predicate {
@@ -217,20 +221,9 @@ fn split_by_condition(
 
     let predicate = match predicate {
         Ok(predicate) => predicate,
-        Err(_) if completeness.is_ok() && tables.is_empty() => return Ok(Vec::new()),
+        Err(_) if is_complete && tables.is_empty() => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
-    if let Some(key) = find_unknown_key(&predicate, &tables)? {
-        // A clean-up can be repeated when nothing is left. It sends no tombstone, since another member may have series.
-        return match completeness {
-            Ok(()) if tables.is_empty() => Ok(Vec::new()),
-            Ok(()) => Err(no_tag_error(key)),
-            Err(cause) => Err(QueryError::Unavailable(format!(
-                "only a complete node can tell whether {key:?} is a tag: use one ({cause})"
-            ))),
-        };
-    }
-
     let Some(name_condition) = name_condition else {
         return Ok(with_series(scopes, &predicate));
     };

@@ -75,10 +75,8 @@ impl QueryRequest {
             Statement::KillQuery { id, .. } if running.belongs_to(*id, identity) => Ok(()),
             // As in InfluxDB 2.x, a token's missing right on points is an error of that statement, when it runs.
             _ if identity.token_id().is_some() && is_about_points(statement) => Ok(()),
-            _ => match authorize_statement(identity, statement, &self.database) {
-                Err(_) if self.is_allowed_on_buckets(statement) => Ok(()),
-                outcome => outcome,
-            },
+            _ => authorize_statement(identity, statement, &self.database)
+                .or_else(|refusal| self.check_rights_on_buckets(statement, refusal)),
         })
     }
 
@@ -93,12 +91,20 @@ impl QueryRequest {
         }
     }
 
-    /// Returns true if a statement that privileges on its database names do not allow is allowed on the buckets behind
-    /// them.
-    fn is_allowed_on_buckets(&self, statement: &Statement) -> bool {
+    /// A statement that the privileges on its database names do not allow may be allowed on the buckets behind them.
+    fn check_rights_on_buckets(
+        &self,
+        statement: &Statement,
+        refusal: Forbidden,
+    ) -> Result<(), Forbidden> {
+        let identity = self.actor.identity();
         self.engine.with_schema(|schema| {
-            let permit = Permit::issue(self.actor.identity(), statement, self.names(), schema);
-            permit.is_ok_and(|permit| permit.scope.is_some())
+            match Permit::issue(identity, statement, self.names(), schema) {
+                Ok(permit) if permit.scope.is_some() => Ok(()),
+                // An account has no privileges, so only the permit knows which right it lacks.
+                Err(on_buckets) if identity.is_token_or_account(schema) => Err(on_buckets),
+                _ => Err(refusal),
+            }
         })
     }
 }

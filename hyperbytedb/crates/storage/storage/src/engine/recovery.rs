@@ -39,6 +39,7 @@ use crate::table::schema::Schema;
 use crate::table::tombstone::DatabaseTombstone;
 use crate::wal::{EntryRing, WalEntry};
 use crate::write::admit::policy_creation_version;
+use crate::write::group_commit::record_unflushed_entries;
 use crate::write::prepare::{prepare, prepare_rows};
 
 /// With fewer files, a sweep takes only a few milliseconds and is not deferred.
@@ -93,6 +94,12 @@ pub(crate) fn recover(
         Ok((listing, replayed))
     })?;
     state.resume_clock()?;
+
+    // An earlier release, or a rebuild of the catalog, has left no record of these entries.
+    let wal_end = state.wal.end()?;
+    if wal_end > position.flushed && state.catalog.wal_reached()? <= position.flushed {
+        record_unflushed_entries(state, wal_end, true);
+    }
 
     let evidence = Evidence {
         wal_id: state.identity.read().wal_id,

@@ -264,9 +264,9 @@ fn commit_group(state: &EngineState, group: Vec<CommitRequest>) -> bool {
     sync && result.is_ok()
 }
 
-/// Tells the catalog of the first entries after a flush, so that a start without this WAL knows of their loss. This comes
+/// Tells the catalog of the first entries after a flush or a start, so that a start without this WAL knows of their loss. This comes
 /// after the append, because a crash in between must not look like a loss.
-fn record_unflushed_entries(state: &EngineState, last: u64, sync: bool) {
+pub(crate) fn record_unflushed_entries(state: &EngineState, last: u64, sync: bool) {
     // The entries are stored, so the write has succeeded. The failed catalog refuses the next one.
     if let Err(error) = state.catalog.set_wal_reached(last, sync) {
         tracing::warn!(%error, "cannot record in the catalog that the WAL has unflushed entries");

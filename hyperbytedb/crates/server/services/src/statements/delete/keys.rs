@@ -2,51 +2,148 @@
 //! would select every series.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 use influxql::ast::{BinaryOp, DataType, Expr};
 use query::error::QueryError;
 use query::system_names::MEASUREMENT_KEY;
-use replication::{Duty, check_duty};
+use replication::{Duty, ReplicationError, check_duty};
 use storage::{Engine, MeasurementScope, SeriesPredicate, Table};
 
-use super::{DeleteScope, tables_in_scopes};
+use super::predicate::MAX_CONDITION_DEPTH;
+use super::{DeleteScope, PlannedDelete, tables_in_scopes};
 
-/// A key whose comparison is true for all series of `tables`, merely because none of them has that tag.
-pub(super) fn find_unknown_key<'a>(
-    predicate: &'a SeriesPredicate,
-    tables: &[Arc<Table>],
-) -> Result<Option<&'a str>, QueryError> {
-    let is_tag = |key: &str| tables.iter().any(|table| table.tag_value_count(key) > 0);
-    let keys = keys_matching_absent_tag(predicate)?;
-    Ok(keys.into_iter().find(|key| !is_tag(key)))
-}
+/// Refuses the deletes that select series merely because none of their measurements has a key of the condition.
+/// `completeness` is that of the node before the deletes were planned.
+///
+/// If this node has no series for them, they are accepted, so that a clean-up can be repeated. Another member may have
+/// some, and there they reach only the series that have the tag.
+pub(super) fn guard_absent_tags(
+    deletes: &mut [PlannedDelete],
+    completeness: &Result<(), ReplicationError>,
+    engine: &Engine,
+) -> Result<(), QueryError> {
+    // A condition on `_name` may have left each group of measurements with a condition of its own.
+    for group in deletes.chunk_by_mut(|first, second| first.series == second.series) {
+        let series = group[0].series.clone();
+        let guarded = require_tags(&series, MAX_CONDITION_DEPTH)?;
+        if guarded == series {
+            continue;
+        }
 
-pub(super) fn no_tag_error(key: &str) -> QueryError {
-    QueryError::Invalid(format!(
-        "{key:?} is no tag of the selected measurements, so its comparison is true for every series, and nothing was \
-         deleted: correct the key, or leave the comparison out. SHOW TAG KEYS lists the tags"
-    ))
-}
-
-/// The keys of the comparisons that are true for a series without that tag.
-fn keys_matching_absent_tag(predicate: &SeriesPredicate) -> Result<BTreeSet<&str>, QueryError> {
-    use SeriesPredicate::{All, And, Equal, Match, NotEqual, NotMatch, Or};
-
-    let mut keys = BTreeSet::new();
-    let mut pending = vec![predicate];
-    while let Some(part) = pending.pop() {
-        match part {
-            All => {}
-            And(parts) | Or(parts) => pending.extend(parts),
-            Equal(key, _) | NotEqual(key, _) | Match(key, _) | NotMatch(key, _) => {
-                if key != MEASUREMENT_KEY && part.filter()?.matches(&|_| "") {
-                    keys.insert(key.as_str());
-                }
+        let mut tables = Vec::new();
+        for delete in &*group {
+            let scope = (delete.policy.clone(), delete.measurements.clone());
+            tables.extend(tables_in_scopes(&[scope], engine, &delete.database)?);
+        }
+        tables.retain(|table| engine.has_series(table));
+        if tables.is_empty() {
+            for delete in group {
+                delete.series = guarded.clone();
             }
+            continue;
+        }
+
+        let is_tag = |key: &str| tables.iter().any(|table| table.tag_value_count(key) > 0);
+        if let AbsentKey::Selects(key) = find_absent_key(&series, &is_tag)? {
+            return Err(absent_key_error(key, completeness));
         }
     }
-    Ok(keys)
+    Ok(())
+}
+
+fn absent_key_error(key: &str, completeness: &Result<(), ReplicationError>) -> QueryError {
+    match completeness {
+        Ok(()) => QueryError::Invalid(format!(
+            "{key:?} is no tag of the selected measurements, so its comparison is true for every series, and nothing was \
+             deleted: check the key with SHOW TAG KEYS"
+        )),
+        Err(cause) => QueryError::Unavailable(format!(
+            "only a complete node can tell whether {key:?} is a tag: use one ({cause})"
+        )),
+    }
+}
+
+/// What the keys that are no tags do to a condition.
+#[derive(PartialEq, Eq)]
+enum AbsentKey<'a> {
+    /// None of them selects a series.
+    None,
+    /// The comparison of this key is true for every series.
+    Selects(&'a str),
+    /// They make the whole condition false.
+    Excludes,
+}
+
+fn find_absent_key<'a>(
+    predicate: &'a SeriesPredicate,
+    is_tag: &dyn Fn(&str) -> bool,
+) -> Result<AbsentKey<'a>, QueryError> {
+    use SeriesPredicate::{All, And, Equal, Match, NotEqual, NotMatch, Or};
+
+    Ok(match predicate {
+        All => AbsentKey::None,
+        Equal(key, _) | NotEqual(key, _) | Match(key, _) | NotMatch(key, _) => {
+            if is_tag(key) {
+                AbsentKey::None
+            } else if matches_absent_tag(predicate)? {
+                AbsentKey::Selects(key)
+            } else {
+                AbsentKey::Excludes
+            }
+        }
+        And(parts) | Or(parts) => {
+            let effects: Vec<AbsentKey<'a>> = parts
+                .iter()
+                .map(|part| find_absent_key(part, is_tag))
+                .collect::<Result<_, _>>()?;
+            let is_excluded = match predicate {
+                And(_) => effects.contains(&AbsentKey::Excludes),
+                _ => effects.iter().all(|effect| *effect == AbsentKey::Excludes),
+            };
+            if is_excluded {
+                return Ok(AbsentKey::Excludes);
+            }
+            let selects = |effect: &AbsentKey<'_>| matches!(effect, AbsentKey::Selects(_));
+            effects.into_iter().find(selects).unwrap_or(AbsentKey::None)
+        }
+    })
+}
+
+fn matches_absent_tag(comparison: &SeriesPredicate) -> Result<bool, QueryError> {
+    Ok(comparison.filter()?.matches(&|_| ""))
+}
+
+/// The condition in which no comparison is true for an absent tag.
+fn require_tags(
+    predicate: &SeriesPredicate,
+    depth_left: usize,
+) -> Result<SeriesPredicate, QueryError> {
+    use SeriesPredicate::{And, Equal, Match, NotEqual, NotMatch, Or};
+
+    let require_in = |parts: &[SeriesPredicate]| -> Result<Vec<_>, QueryError> {
+        let depth_left = depth_left.saturating_sub(1);
+        parts
+            .iter()
+            .map(|part| require_tags(part, depth_left))
+            .collect()
+    };
+    Ok(match predicate {
+        And(parts) => And(require_in(parts)?),
+        Or(parts) => Or(require_in(parts)?),
+        Equal(key, _) | NotEqual(key, _) | Match(key, _) | NotMatch(key, _)
+            if matches_absent_tag(predicate)? =>
+        {
+            match depth_left {
+                // There is no room for another level. Every value matches the empty pattern, so this selects nothing.
+                0 => NotMatch(key.clone(), String::new()),
+                _ => And(vec![
+                    predicate.clone(),
+                    NotEqual(key.clone(), String::new()),
+                ]),
+            }
+        }
+        other => other.clone(),
+    })
 }
 
 /// Refuses a condition whose meaning depends on points that this node lacks. It would take an unknown field for an absent

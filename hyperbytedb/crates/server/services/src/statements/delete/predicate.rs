@@ -8,7 +8,7 @@ use storage::SeriesPredicate;
 
 /// The deepest nesting of `AND` and `OR` within each other that all builds can read again. They read 127 levels of JSON.
 /// Each operator takes two and the innermost comparison two more, and the response that starts a backup adds five.
-const MAX_CONDITION_DEPTH: usize = 60;
+pub(super) const MAX_CONDITION_DEPTH: usize = 60;
 
 /// Translates a pattern for a tombstone. Compiling it refuses one that is too large before anything is deleted.
 pub(super) fn stored_pattern(pattern: &str) -> Result<String, QueryError> {

@@ -3,9 +3,6 @@
 //! InfluxDB ignores `rp` for deletes, so a client that works in one policy would also empty the archive beside it. Such a
 //! delete is refused instead of being narrowed silently, because its sender may have meant all policies.
 
-use std::collections::BTreeSet;
-
-use influxql::ast::Source;
 use influxql::quote_ident;
 use query::context::QueryContext;
 use query::error::QueryError;
@@ -13,7 +10,7 @@ use storage::{
     Engine, MeasurementScope, PointOrder, Schema, SeriesFilter, SeriesPredicate, Table, TimeSpan,
 };
 
-use super::{PlannedDelete, check_node_is_complete, tables_in_scopes};
+use super::{DeleteScope, PlannedDelete, check_node_is_complete, tables_in_scopes};
 
 /// The memory for the search of a single point.
 const SEARCH_MEMORY_BYTES: usize = 16 << 20;
@@ -21,38 +18,58 @@ const SEARCH_MEMORY_BYTES: usize = 16 << 20;
 /// The policies that the parameter `rp` or the statement names.
 pub(super) struct NamedPolicies<'a> {
     request_policy: &'a str,
-    /// The real names of the database and the policy.
-    buckets: BTreeSet<(String, String)>,
+    named: Vec<NamedPolicy>,
+}
+
+/// The real names of a database and one of its policies.
+struct NamedPolicy {
+    database: String,
+    policy: String,
+    /// The measurements for which a source names the policy; `None` for that of `rp`.
+    measurements: Option<MeasurementScope>,
 }
 
 impl<'a> NamedPolicies<'a> {
-    /// Returns `None` if the request has no `rp`, or each source names its own policy.
+    /// Returns `None` if the request has no `rp`, or each of the statement's `scopes` names its own policy.
     pub(super) fn find(
-        sources: &[Source],
+        scopes: &[DeleteScope],
         context: &'a QueryContext,
         schema: &Schema,
     ) -> Option<Self> {
         let request_policy = context.policy.as_deref()?;
-        let in_sources: Vec<&str> = sources
-            .iter()
-            .filter_map(|source| match source {
-                Source::Measurement(measurement) => measurement.retention_policy.as_deref(),
-                Source::Subquery(_) => None,
-            })
-            .collect();
-        if !sources.is_empty() && in_sources.len() == sources.len() {
+        if scopes.iter().all(|(policy, _)| policy.is_some()) {
             return None;
         }
 
-        let buckets = in_sources
-            .into_iter()
-            .chain([request_policy])
-            .filter_map(|policy| schema.resolve_names(&context.database, Some(policy)))
-            .map(|bucket| (bucket.database.name.clone(), bucket.policy.name.clone()))
+        let named = scopes
+            .iter()
+            .filter_map(|(policy, measurements)| {
+                Some((policy.as_deref()?, Some(measurements.clone())))
+            })
+            .chain([(request_policy, None)])
+            .filter_map(|(policy, measurements)| {
+                let bucket = schema.resolve_names(&context.database, Some(policy))?;
+                Some(NamedPolicy {
+                    database: bucket.database.name.clone(),
+                    policy: bucket.policy.name.clone(),
+                    measurements,
+                })
+            })
             .collect();
         Some(Self {
             request_policy,
-            buckets,
+            named,
+        })
+    }
+
+    fn is_named(&self, policy: &str, delete: &PlannedDelete) -> bool {
+        self.named.iter().any(|named| {
+            named.database == delete.database
+                && named.policy == policy
+                && named
+                    .measurements
+                    .as_ref()
+                    .is_none_or(|only| *only == delete.measurements)
         })
     }
 
@@ -93,7 +110,7 @@ impl<'a> NamedPolicies<'a> {
                 .flat_map(|database| &database.policies)
                 .map(|policy| policy.name.clone())
                 .filter(|name| delete.policy.as_ref().is_none_or(|only| only == name))
-                .partition(|name| self.buckets.contains(&(database.clone(), name.clone())))
+                .partition(|name| self.is_named(name, delete))
         })
     }
 
@@ -137,13 +154,16 @@ pub(in crate::statements) fn check_measurement_drop(
     engine: &Engine,
     context: &QueryContext,
 ) -> Result<(), QueryError> {
-    let Some(named) = engine.with_schema(|schema| NamedPolicies::find(&[], context, schema)) else {
+    let measurements = MeasurementScope::One(measurement.to_string());
+    let scopes = [(None, measurements.clone())];
+    let Some(named) = engine.with_schema(|schema| NamedPolicies::find(&scopes, context, schema))
+    else {
         return Ok(());
     };
     let delete = PlannedDelete {
         database: context.database.clone(),
         policy: None,
-        measurements: MeasurementScope::One(measurement.to_string()),
+        measurements,
         series: SeriesPredicate::All,
         time: TimeSpan::ALL,
     };

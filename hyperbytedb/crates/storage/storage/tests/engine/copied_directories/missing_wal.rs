@@ -31,6 +31,19 @@ fn missing_wal_with_unflushed_points_is_reported_until_the_owner_removes_a_file(
 }
 
 #[test]
+fn missing_wal_is_reported_if_its_points_were_unflushed_at_a_rebuild_of_the_catalog() {
+    let (directory, engine) = new_node();
+    flush_value(&engine, "m", 1, 1);
+    write_value(&engine, "m", 2, 2);
+    drop(engine);
+    recover(&config(&directory)).unwrap();
+    write_value(&start(&directory), "m", 3, 3);
+    remove_wal(&directory);
+
+    assert!(start(&directory).missing_wal_file().is_some());
+}
+
+#[test]
 fn missing_wal_is_not_reported_if_a_killed_node_had_flushed_everything() {
     let (directory, engine) = new_node();
     flush_value(&engine, "m", 1, 1);

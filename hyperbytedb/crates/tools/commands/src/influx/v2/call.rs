@@ -332,15 +332,18 @@ impl<'a> Call<'a> {
     }
 
     pub fn address(&self, config: &ClientConfig) -> Result<Address> {
-        let url = if self.has_outer_host() && !self.flags.is_set("host") {
-            Some(connection_from_flags(self.outer)?.redacted_url())
+        let named = if self.has_outer_host() && !self.flags.is_set("host") {
+            Some(match address_from_variable(self.outer)? {
+                Some(url) => url.into(),
+                None => connection_from_flags(self.outer)?.redacted_url(),
+            })
         } else {
             self.setting("host")
                 .or(Some(config.url.clone()).filter(|url| !url.is_empty()))
         };
-        let url = match url {
-            None if !names_address(self.outer) && !self.flags.is_blank("host") => {
-                address_from_variable()?.map(String::from)
+        let url = match named {
+            None if !self.flags.is_blank("host") => {
+                address_from_variable(self.outer)?.map(String::from)
             }
             url => url,
         };
