@@ -20,6 +20,7 @@ mod field_types;
 mod flux;
 mod http;
 mod http_settings;
+mod influxdb_bugs;
 mod kill_query;
 mod limits;
 mod many_series;

@@ -268,6 +268,27 @@ fn texts_of_expired_and_live_days_get_their_own_column_once_the_field_has_a_numb
 }
 
 #[test]
+fn integer_that_a_float_would_change_gets_its_own_column_once_the_field_has_a_float() {
+    const LARGE: i64 = (1 << 53) + 1;
+    let fixture = ExportedNode::start();
+    let day = two_days_ago();
+    fixture.write(&format!("m v={LARGE}i"), JANUARY);
+    fixture.write("m v=2i", JANUARY + HOUR_US);
+    fixture.export(&[]);
+
+    fixture.write("m v=0.5", day);
+    fixture.export(&[]);
+
+    let rows = QueryEngine::duckdb().read_copy(&fixture.directory("m"));
+    let expected = json!([
+        {"time": JANUARY, "v": LARGE as f64, "v_integer": LARGE},
+        {"time": JANUARY + HOUR_US, "v": 2.0},
+        {"time": day, "v": 0.5},
+    ]);
+    assert_eq!(json!(rows), expected);
+}
+
+#[test]
 fn days_with_a_second_type_are_exported_again_into_the_copy_of_an_earlier_release() {
     let fixture = ExportedNode::start_in(Sandbox::new().with("compaction", "enabled", "false"));
     let day = two_days_ago();

@@ -368,7 +368,7 @@ fn script_of_changes_runs_to_its_end_although_its_client_left_while_it_waited() 
 }
 
 #[test]
-fn csv_hides_only_an_ordinary_error_before_any_row() {
+fn csv_hides_no_error_of_a_statement() {
     let sandbox = Sandbox::new().with("server", "query_timeout_secs", "1");
     let (node, client) = start_with_database(&sandbox);
     write_sparse(&client);
@@ -378,7 +378,7 @@ fn csv_hides_only_an_ordinary_error_before_any_row() {
     );
     let console = [CSV, ("X-Hyperbytedb-Console", "1")];
     for (statements, headers, status, reason) in [
-        (invalid.to_string(), &[CSV][..], 200, ""),
+        (invalid.to_string(), &[CSV][..], 400, "database not found"),
         (invalid.to_string(), &console[..], 400, "database not found"),
         (
             format!("{rows}; {invalid}"),
@@ -398,10 +398,7 @@ fn csv_hides_only_an_ordinary_error_before_any_row() {
         let reply = node.client().send("GET", &target, headers, ()).unwrap();
         let text = reply.text();
         assert_eq!(reply.status, status, "{statements}: {text}");
-        assert!(
-            text.contains(reason) && text.is_empty() == reason.is_empty(),
-            "{statements}: {text}"
-        );
+        assert!(text.contains(reason), "{statements}: {text}");
     }
 }
 

@@ -30,12 +30,8 @@ pub const ROUTES: &[Route] = &[
         (`application/x-msgpack`). If an individual statement fails, the status is still 200, and the body contains \
         the statement's error. If a request makes changes, the `X-Hyperbytedb-Code` header classifies its first \
         error, unless rows were already sent: `already_exists`, `policy_conflict` (another default policy) or `other`.\n\n\
-        CSV has no place for a statement's error, so use JSON to find out why a CSV response is empty. A failed \
-        statement has one of three results:\n\n\
-        - If the statement itself is wrong, has no `INTO`, and fails before any rows, the response is empty and has \
-        the status 200.\n\
-        - Any other failure before rows were sent gives the status 400 or 503.\n\
-        - If rows were already sent, the node appends the error and breaks the connection.\n\n\
+        CSV has no place for a statement's error, so there a failed statement gives the status 400 or 503. If rows were \
+        already sent, the node appends the error and breaks the connection.\n\n\
         If `query.max_row_limit` is set, a response that is not chunked ends after that many rows, counted over all \
         statements. The remaining statements are not executed. If anything is left out, the last series has \
         `\"partial\":true`; CSV has no such mark. The console and the subcommands are exempt, as is any request with \

@@ -141,7 +141,6 @@ pub async fn handle(
         row_limit: is_limited.then_some(max_row_limit),
         read_only: !is_post,
         is_async,
-        is_strict: request.headers.contains_key(CONSOLE_HEADER),
         scan_stats: cost.clone(),
         first_error: first_error.clone(),
     };

@@ -138,3 +138,22 @@ fn measurements_with_odd_names_get_separate_directories_inside_the_location() {
     fixture.export(&["--keep", "0s"]);
     assert_eq!(policy.read_dir().into_iter().flatten().count(), 0);
 }
+
+#[test]
+fn integer_that_a_float_would_change_is_also_in_a_column_of_its_own() {
+    const LARGE: i64 = (1 << 53) + 1;
+    let fixture = IcebergFixture::start();
+    let later = crate::copy::now_us();
+    fixture.write(&format!("m v={LARGE}i"), 1);
+    fixture.write("m v=2i", 2);
+    fixture.export(&[]);
+
+    fixture.write("m v=0.5", later);
+    fixture.export(&[]);
+
+    fixture.table("m").assert_rows(&json!([
+        {"time": 1, "v": LARGE as f64, "v_integer": LARGE},
+        {"time": 2, "v": 2.0},
+        {"time": later, "v": 0.5},
+    ]));
+}

@@ -221,21 +221,12 @@ pub fn name_columns(
 }
 
 /// The columns, such as `level_string`, for the `other_types` of fields, each with its type. `columns` are those of
-/// [`name_columns`]. Integers get none if their field's column has floats, because that includes them.
+/// [`name_columns`].
 #[must_use]
 pub fn name_other_types(
     columns: &[ExportColumn],
     mut other_types: Vec<(String, FieldType)>,
 ) -> Vec<(ExportColumn, FieldType)> {
-    let floats: HashSet<&str> = columns
-        .iter()
-        .filter(|column| column.column_type == ColumnType::Float)
-        .map(|column| column.source.key())
-        .collect();
-    other_types.retain(|(key, field_type)| {
-        !(matches!(field_type, FieldType::Integer | FieldType::Unsigned)
-            && floats.contains(key.as_str()))
-    });
     other_types.sort();
 
     let mut used_names = UsedNames::new(columns.iter().map(|column| column.name.as_str()));

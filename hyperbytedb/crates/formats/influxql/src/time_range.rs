@@ -2,11 +2,13 @@
 
 use time_zones::Zone;
 
+use self::alternatives::{ConditionPart, join};
 use crate::ast::{BinaryOp, Expr};
 use crate::depth::ensure_stack;
-use crate::reduce::{FoldContext, FoldedValue, fold, fold_binary, parenthesise};
+use crate::reduce::{FoldContext, FoldedValue, fold, parenthesise};
 use crate::time_literal::{TIME_MAX, TIME_MIN, format_seconds, looks_like_time, parse_time};
 
+mod alternatives;
 #[cfg(test)]
 mod tests;
 
@@ -83,65 +85,102 @@ pub enum ConditionError {
     Underflow(String),
     #[error("invalid time comparison operator: {0}")]
     InvalidOperator(&'static str),
+    #[error(
+        "OR can join different time ranges only in a SELECT of measurements without INTO, GROUP BY time, increase() and \
+         fill(hold): use one statement for each range"
+    )]
+    SeveralRanges,
+    #[error(
+        "OR joins different time ranges with a condition that has none: give each side of OR its own range, or put \
+         the ranges in parentheses and join the other conditions with AND"
+    )]
+    AlternativeWithoutRange,
+}
+
+/// A condition of a `SELECT`, which may have several time ranges.
+#[derive(Debug, Clone, PartialEq)]
+pub struct SplitCondition {
+    /// What must be true within `range`; `None` if everything is. With several ranges, it compares `time::integer`.
+    pub residual: Option<Expr>,
+    /// The smallest range that contains all selected times.
+    pub range: TimeRange,
+    pub has_several_ranges: bool,
 }
 
 /// Splits a condition into its time range and the remaining condition.
 ///
-/// As in InfluxDB, all comparisons with `time` are intersected, even under `OR`: `time > 5 OR host = 'a'` means
+/// As in InfluxDB, comparisons with `time` are intersected even under `OR`: `time > 5 OR host = 'a'` means
 /// `time > 5 AND host = 'a'`. `now` is the value of `now()` in nanoseconds. Dates without a time zone are in `zone`, or
 /// in UTC. The constants in the remaining condition are folded; `None` means that it is always true.
 ///
 /// # Errors
-/// When a part is not a condition, or `time` is compared with a value that is not a time.
+/// When a part is not a condition, `time` is compared with a value that is not a time, or `OR` joins different ranges.
 pub fn split_condition(
     condition: Option<&Expr>,
     now: i64,
     zone: Option<Zone>,
 ) -> Result<(Option<Expr>, TimeRange), ConditionError> {
-    let Some(condition) = condition else {
-        return Ok((None, TimeRange::default()));
-    };
+    let split = split_select_condition(condition, now, zone)?;
+    if split.has_several_ranges {
+        return Err(ConditionError::SeveralRanges);
+    }
+    Ok((split.residual, split.range))
+}
+
+/// Like [`split_condition`], but lets `OR` join different time ranges.
+///
+/// # Errors
+/// When a part is not a condition, or `time` is compared with a value that is not a time.
+pub fn split_select_condition(
+    condition: Option<&Expr>,
+    now: i64,
+    zone: Option<Zone>,
+) -> Result<SplitCondition, ConditionError> {
     let context = FoldContext {
         now: Some(now),
         zone,
         fold_math: false,
     };
-    let (residual, range) = split(condition, context)?;
-    let residual = residual.map(FoldedValue::strip_parens);
-    let residual = residual.filter(|residual| *residual != FoldedValue::Boolean(true));
-    Ok((residual.map(FoldedValue::into_expr), range))
+    let part = match condition {
+        Some(condition) => split(condition, context)?,
+        None => ConditionPart::default(),
+    };
+
+    Ok(SplitCondition {
+        has_several_ranges: part.has_several_ranges(),
+        range: part.range,
+        residual: part
+            .residual
+            .map(FoldedValue::strip_parens)
+            .filter(|residual| *residual != FoldedValue::Boolean(true))
+            .map(FoldedValue::into_expr),
+    })
 }
 
-fn split(
-    condition: &Expr,
-    context: FoldContext,
-) -> Result<(Option<FoldedValue>, TimeRange), ConditionError> {
+fn split(condition: &Expr, context: FoldContext) -> Result<ConditionPart, ConditionError> {
     match condition {
         Expr::Binary {
             op: op @ (BinaryOp::And | BinaryOp::Or),
             lhs,
             rhs,
         } => {
-            let (lhs, left_range) = ensure_stack(|| split(lhs, context))?;
-            let (rhs, right_range) = ensure_stack(|| split(rhs, context))?;
-            let residual = match (lhs, rhs) {
-                (Some(lhs), Some(rhs)) => Some(fold_binary(*op, lhs, rhs, None)),
-                (lhs, rhs) => lhs.or(rhs),
-            };
-            Ok((residual, left_range.intersect(right_range)))
+            let left = ensure_stack(|| split(lhs, context))?;
+            let right = ensure_stack(|| split(rhs, context))?;
+            join(*op, left, right, context)
         }
         Expr::Binary { op, lhs, rhs } if lhs.without_parentheses().is_time() => {
-            Ok((None, comparison_range(*op, rhs, context)?))
+            Ok(comparison_range(*op, rhs, context)?.into())
         }
         Expr::Binary { op, lhs, rhs } if rhs.without_parentheses().is_time() => {
-            Ok((None, comparison_range(mirror_operator(*op), lhs, context)?))
+            Ok(comparison_range(mirror_operator(*op), lhs, context)?.into())
         }
-        Expr::Binary { .. } => Ok((Some(fold(condition, context)), TimeRange::default())),
+        Expr::Binary { .. } => Ok(fold(condition, context).into()),
         Expr::Paren(inner) => {
-            let (residual, range) = ensure_stack(|| split(inner, context))?;
-            Ok((residual.map(parenthesise), range))
+            let mut part = ensure_stack(|| split(inner, context))?;
+            part.residual = part.residual.map(parenthesise);
+            Ok(part)
         }
-        Expr::Boolean(value) => Ok((Some(FoldedValue::Boolean(*value)), TimeRange::default())),
+        Expr::Boolean(value) => Ok(FoldedValue::Boolean(*value).into()),
         other => Err(ConditionError::NotACondition(other.to_string())),
     }
 }

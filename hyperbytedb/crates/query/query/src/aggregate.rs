@@ -229,122 +229,6 @@ pub(crate) struct GroupReducer {
     /// The indices of the value column and of the auxiliary columns in a block.
     value_column: usize,
     aux_columns: Vec<usize>,
-    end_state: EndOfOutput,
-}
-
-/// Tracks whether the output of a single-function statement ends before its input does.
-///
-/// `percentile()` may return no value for a bucket that has rows. InfluxDB mistakes such an empty bucket for the end of
-/// the data. It emits the rows it has buffered, and then tries to read once more.
-#[derive(Debug, Clone, Default)]
-pub(crate) enum EndOfOutput {
-    /// The output never ends early. A statement with several functions continues as long as any of them has values.
-    #[default]
-    Never,
-    /// The output ends at a bucket without a value, unless the previous bucket had one.
-    AtEmptyBucket { has_pending_rows: bool },
-    /// `fill()` is in effect, see [`FillState`].
-    Filled(FillState),
-    /// The output has ended.
-    Ended,
-}
-
-/// Reproduces how InfluxDB's `fill()` handles an empty bucket, which here means one that has rows but yields no value.
-///
-/// InfluxDB creates the output buckets of a group one by one, and reads the next input value for each. It mistakes an
-/// empty bucket for the end of the data, even if the bucket belongs to a later group. This has no effect while the
-/// current group still has buckets to create. After the group's last bucket, InfluxDB emits the rows it has buffered
-/// and tries to read once more.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct FillState {
-    /// True for `fill(linear)`, which makes a second read per bucket to find the next value to interpolate towards.
-    linear: bool,
-    started: bool,
-    /// Some rows have not been emitted yet.
-    has_pending_rows: bool,
-    /// The number of buckets of the group that have not been created yet.
-    remaining_buckets: u64,
-    /// True if the next read is the second read of `fill(linear)`.
-    second_read_pending: bool,
-    /// The group has had a value.
-    group_has_value: bool,
-    /// True if the second read found an empty bucket, so the bucket just created is not interpolated.
-    is_bucket_lost: bool,
-}
-
-impl FillState {
-    pub fn new(linear: bool) -> Self {
-        Self {
-            linear,
-            ..Self::default()
-        }
-    }
-
-    /// Handles a bucket with a value; `remaining_buckets` buckets of its group follow it.
-    fn on_value(&mut self, remaining_buckets: u64) {
-        self.started = true;
-        self.has_pending_rows = true;
-        self.second_read_pending = false;
-        self.group_has_value = true;
-        self.remaining_buckets = remaining_buckets;
-    }
-
-    /// Handles an empty bucket; returns false if the output ends here.
-    fn on_empty_bucket(&mut self) -> bool {
-        if std::mem::take(&mut self.second_read_pending) {
-            self.is_bucket_lost = self.group_has_value;
-            return true;
-        }
-        if self.started && self.remaining_buckets > 0 {
-            self.remaining_buckets -= 1;
-            self.has_pending_rows = true;
-            self.second_read_pending = self.linear;
-            return true;
-        }
-        std::mem::take(&mut self.has_pending_rows)
-    }
-}
-
-impl EndOfOutput {
-    /// Handles a bucket; `remaining_buckets` returns the number of buckets of its group that follow it.
-    fn on_bucket(&mut self, has_value: bool, remaining_buckets: impl FnOnce() -> u64) {
-        let continues = match self {
-            EndOfOutput::AtEmptyBucket { has_pending_rows } => {
-                std::mem::replace(has_pending_rows, has_value) || has_value
-            }
-            EndOfOutput::Filled(state) if has_value => {
-                state.on_value(remaining_buckets());
-                true
-            }
-            EndOfOutput::Filled(state) => state.on_empty_bucket(),
-            EndOfOutput::Never | EndOfOutput::Ended => true,
-        };
-        if !continues {
-            *self = EndOfOutput::Ended;
-        }
-    }
-
-    /// Starts a group.
-    fn start_group(&mut self) {
-        if let EndOfOutput::Filled(state) = self {
-            state.group_has_value = false;
-        }
-    }
-
-    /// Takes the bucket, if any, that `fill(linear)` must leave null even though it lies between two values. Returns
-    /// the number of buckets that follow it in its group.
-    fn take_lost_bucket(&mut self) -> Option<u64> {
-        match self {
-            EndOfOutput::Filled(state) => {
-                std::mem::take(&mut state.is_bucket_lost).then_some(state.remaining_buckets)
-            }
-            _ => None,
-        }
-    }
-
-    fn has_ended(&self) -> bool {
-        matches!(self, EndOfOutput::Ended)
-    }
 }
 
 impl GroupReducer {
@@ -355,10 +239,8 @@ impl GroupReducer {
         buckets: TimeBuckets,
         value_column: usize,
         aux_columns: Vec<usize>,
-        mut end_state: EndOfOutput,
         budget: &MemoryBudget,
     ) -> GroupReducer {
-        end_state.start_group();
         GroupReducer {
             reducer: element::new_reducer(function, data_type, buckets.ascending, budget),
             buckets,
@@ -367,7 +249,6 @@ impl GroupReducer {
             current_bucket: None,
             value_column,
             aux_columns,
-            end_state,
         }
     }
 
@@ -395,7 +276,7 @@ impl GroupReducer {
         };
 
         let mut from = 0;
-        while from < rows.times.len() && !self.end_state.has_ended() {
+        while from < rows.times.len() {
             // The row that opens a bucket always belongs to it. The range check below would miss a row at the latest
             // possible time, which equals the exclusive end of the last bucket.
             let min_rows = usize::from(self.current_bucket.is_none());
@@ -428,24 +309,16 @@ impl GroupReducer {
 
     fn close_bucket(&mut self) -> Result<(), QueryError> {
         if let Some((start, _)) = self.current_bucket.take() {
-            let previous_len = self.out.times.len();
             self.reducer.finish(start, &mut self.out)?;
-            let has_value = self.out.times.len() > previous_len;
-            self.end_state
-                .on_bucket(has_value, || self.buckets.count_after(start));
-            if let Some(remaining_buckets) = self.end_state.take_lost_bucket() {
-                let lost_bucket = self.buckets.start_from_end(remaining_buckets);
-                self.out.push(lost_bucket, &Value::Null, &[]);
-            }
             self.memory.track(self.out.bytes())?;
         }
         Ok(())
     }
 
-    /// Returns the values of all buckets, and the state that the next group continues with.
-    pub fn finish(mut self) -> Result<(GroupSeries, EndOfOutput), QueryError> {
+    /// Returns the values of all buckets.
+    pub fn finish(mut self) -> Result<GroupSeries, QueryError> {
         self.close_bucket()?;
-        Ok((self.out.finish(), self.end_state))
+        Ok(self.out.finish())
     }
 }
 
@@ -463,27 +336,6 @@ pub(crate) fn aux_values(rows: &ReducerInput<'_>, row: usize) -> Vec<Value> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    /// Returns how many buckets with rows are read before the output ends. Each letter is a bucket: `v` has a value,
-    /// `-` has rows but no value, `_` has no rows. A space separates groups.
-    fn buckets_read(mut end_state: EndOfOutput, buckets: &str) -> usize {
-        let mut count = 0;
-        for group in buckets.split(' ') {
-            end_state.start_group();
-            for (index, bucket) in group
-                .chars()
-                .enumerate()
-                .filter(|(_, letter)| *letter != '_')
-            {
-                if end_state.has_ended() {
-                    return count;
-                }
-                end_state.on_bucket(bucket == 'v', || (group.len() - index - 1) as u64);
-                count += 1;
-            }
-        }
-        count
-    }
 
     #[test]
     fn count_includes_all_rows_across_clock_change() {
@@ -511,52 +363,13 @@ mod tests {
             buckets,
             0,
             Vec::new(),
-            EndOfOutput::Never,
             &budget,
         );
         reducer.push(&block).expect("counted");
-        let (series, _) = reducer.finish().expect("counted");
+        let series = reducer.finish().expect("counted");
         let Column::Integer(counts) = series.values else {
             panic!("counts are integers");
         };
         assert_eq!(counts.values().iter().sum::<i64>(), 1440);
-    }
-
-    #[test]
-    fn output_stops_at_an_empty_bucket_that_has_no_preceding_value() {
-        let new_state = || EndOfOutput::AtEmptyBucket {
-            has_pending_rows: false,
-        };
-        assert_eq!(buckets_read(new_state(), "vvv"), 3);
-        assert_eq!(buckets_read(new_state(), "-v"), 1);
-        assert_eq!(buckets_read(new_state(), "v-v--v"), 5);
-        assert_eq!(buckets_read(new_state(), "v- -v"), 3);
-        assert_eq!(buckets_read(EndOfOutput::Never, "-- -v"), 4);
-    }
-
-    #[test]
-    fn lookahead_of_linear_fill_causes_a_bucket_to_stay_empty() {
-        let mut end_state = EndOfOutput::Filled(FillState::new(true));
-        let mut lost_buckets = Vec::new();
-        for (index, bucket) in "v---v-v".chars().enumerate() {
-            end_state.on_bucket(bucket == 'v', || 6 - index as u64);
-            lost_buckets.push(end_state.take_lost_bucket());
-        }
-        // Because of the second read, the first of the three empty buckets is not interpolated.
-        assert_eq!(lost_buckets, [None, None, Some(5), None, None, None, None]);
-    }
-
-    #[test]
-    fn filled_output_ends_after_last_bucket_of_group() {
-        let filled = |linear| EndOfOutput::Filled(FillState::new(linear));
-        assert_eq!(buckets_read(filled(false), "-vv"), 1);
-        assert_eq!(buckets_read(filled(false), "v---v"), 5);
-        assert_eq!(buckets_read(filled(false), "v-- -v v"), 6);
-        assert_eq!(buckets_read(filled(false), "v --v"), 3);
-        // The first group still has two buckets to create, which delays the end of the output.
-        assert_eq!(buckets_read(filled(false), "v__ --v --v"), 6);
-        assert_eq!(buckets_read(filled(false), "v__ ---v --v"), 7);
-        assert_eq!(buckets_read(filled(true), "v__ ----v"), 6);
-        assert_eq!(buckets_read(filled(false), "v__ ----v"), 5);
     }
 }

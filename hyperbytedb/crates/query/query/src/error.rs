@@ -72,6 +72,13 @@ impl ConflictKind {
 }
 
 impl QueryError {
+    /// The error for a sum that does not fit the type of its values.
+    #[must_use]
+    pub fn sum_overflow() -> Self {
+        let message = "the sum of these integers does not fit 64 bits: add ::float to the field, as in sum(bytes::float)";
+        QueryError::Invalid(message.to_owned())
+    }
+
     /// The error for a statement that was routed to the wrong executor; see [`crate::kind`].
     #[must_use]
     pub fn wrong_executor(statement: &Statement) -> Self {

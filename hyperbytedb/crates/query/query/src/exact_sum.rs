@@ -9,7 +9,7 @@ const MAX_CHUNK_VALUES: usize = u32::MAX as usize;
 const MIN_VECTOR_VALUES: usize = 32;
 
 /// A signed or unsigned integer of 64 bits.
-pub trait Integer: Copy + Into<i128> {
+pub trait Integer: Copy + Into<i128> + TryFrom<i128> {
     const MIN: Self;
 
     /// The distance from [`Integer::MIN`].

@@ -11,7 +11,9 @@ pub(super) mod sources;
 pub(super) mod types;
 
 use influxql::ast::{DataType, Expr, Fill, MeasurementName, SelectStatement, Source};
-use influxql::{Interval, TimeRange, column_names, ensure_stack, reduce_field, split_condition};
+use influxql::{
+    Interval, TimeRange, column_names, ensure_stack, reduce_field, split_select_condition,
+};
 use storage::FieldSelection;
 use time_zones::Zone;
 
@@ -157,12 +159,13 @@ impl Planner<'_> {
         select: &SelectStatement,
     ) -> Result<(Option<Expr>, TimeRange), QueryError> {
         let now = self.context.now_ns;
-        let (condition, mut range) = split_condition(select.condition.as_ref(), now, select.zone())
+        let split = split_select_condition(select.condition.as_ref(), now, select.zone())
             .map_err(|error| QueryError::Invalid(error.to_string()))?;
+        let mut range = split.range;
         if select.interval_at(now).is_some() && !range.has_max {
             range.max = now;
         }
-        Ok((condition, range))
+        Ok((split.residual, range))
     }
 
     fn plan_select(

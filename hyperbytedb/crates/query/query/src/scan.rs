@@ -150,7 +150,10 @@ impl Named for AggregateCall {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum AggregateFunction {
     Count,
+    /// A sum of integers wraps.
     Sum,
+    /// The scan fails if a sum of integers does not fit their type.
+    CheckedSum,
     Mean,
     Min,
     Max,

@@ -25,7 +25,6 @@ use self::call::{CallNode, GroupStream, Grouping, evaluate_leaves};
 use self::functions::{CallBuilder, is_selector, result_type};
 use self::partitions::partition_columns;
 use self::source::{ColumnRequest, ScanContext};
-use crate::aggregate::{EndOfOutput, FillState};
 use crate::blocks::{BlockStream, GroupKey};
 use crate::context::QueryContext;
 use crate::distinct::{DistinctList, Named};
@@ -313,7 +312,6 @@ fn run_functions<'a>(
         dimensions: scope.dimensions.clone(),
         ascending: scope.ascending,
         interval: scope.interval,
-        end_state: initial_end_state(&calls, scope),
         groups: scope.groups.clone(),
     };
     let leaves = &builder.leaves;
@@ -354,23 +352,6 @@ fn written_tag_indices(
             .expect("every written tag partitions the values")
     };
     select.written_tags().iter().map(find_column).collect()
-}
-
-/// Returns the initial state for detecting where the output ends. Only `percentile()` needs one, because no other
-/// function can lack a value for a bucket that has rows.
-fn initial_end_state(calls: &[Expr], scope: &SelectScope) -> EndOfOutput {
-    match calls {
-        [Expr::Call { name, .. }] if name == "percentile" => {
-            if scope.interval.is_none() || scope.fill == Fill::None {
-                EndOfOutput::AtEmptyBucket {
-                    has_pending_rows: false,
-                }
-            } else {
-                EndOfOutput::Filled(FillState::new(scope.fill == Fill::Linear))
-            }
-        }
-        _ => EndOfOutput::Never,
-    }
 }
 
 /// Intersects the statement's time range with `outer`. With `GROUP BY time`, the upper bound defaults to now.

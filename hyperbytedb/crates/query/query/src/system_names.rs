@@ -2,6 +2,8 @@
 
 /// In a condition, the name of the measurement. It hides a tag or field of the same name.
 pub const MEASUREMENT_KEY: &str = "_name";
+/// A condition keeps its comparisons with this name only if it has several time ranges.
+pub const TIME_KEY: &str = "time";
 /// In the condition of a `SHOW` statement, the tag key that is being listed.
 pub const TAG_KEY: &str = "_tagKey";
 

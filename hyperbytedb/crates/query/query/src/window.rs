@@ -76,47 +76,6 @@ impl TimeBuckets {
         }
     }
 
-    /// The number of buckets after the one that starts at `start`, in the statement's order.
-    #[must_use]
-    pub fn count_after(&self, start: i64) -> u64 {
-        let (last, is_unbounded) = if self.ascending {
-            (self.time.last, self.time.last >= MAX_TIME)
-        } else {
-            (self.time.first, self.time.first <= MIN_TIME)
-        };
-        if self.every == 0 || is_unbounded {
-            return 0;
-        }
-        if let Some(months) = self.month_buckets() {
-            return months.index(last).abs_diff(months.index(start));
-        }
-        // Rounds to the nearest interval, because a clock change makes buckets a little longer or shorter.
-        let distance = self.window(last).0.abs_diff(start);
-        let every = self.every.unsigned_abs();
-        distance.saturating_add(every / 2) / every
-    }
-
-    /// The start of the bucket that is `count` buckets before the last one.
-    #[must_use]
-    pub fn start_from_end(&self, count: u64) -> i64 {
-        let bucket_count = i64::try_from(count).unwrap_or(i64::MAX);
-        if let Some(months) = self.month_buckets() {
-            return if self.ascending {
-                months.start(months.index(self.time.last).saturating_sub(bucket_count))
-            } else {
-                months.start(months.index(self.time.first).saturating_add(bucket_count))
-            };
-        }
-        let span = bucket_count.saturating_mul(self.every);
-        if self.ascending {
-            self.window(self.window(self.time.last).0.saturating_sub(span))
-                .0
-        } else {
-            self.window(self.window(self.time.first).0.saturating_add(span))
-                .0
-        }
-    }
-
     fn month_buckets(&self) -> Option<MonthBuckets> {
         (self.months > 0).then(|| MonthBuckets {
             length: self.months.into(),

@@ -1,4 +1,5 @@
-//! Supplies this node's measurements to an export. Rows come from the same scan as in SQL, so they are the same.
+//! Supplies this node's measurements to an export. Rows come from the same scan as in SQL, and only add the large integers
+//! that SQL reads as floats.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
@@ -8,7 +9,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use arrow_array::RecordBatch;
 use auth::Identity;
 use bytes::Bytes;
-use export_formats::{ColumnSource, ColumnType, ExportColumn};
+use export_formats::{
+    ColumnSource, ColumnType, ExportColumn, is_read_as_float, keep_large_integers,
+};
 use iceberg::{
     DatabaseInfo, DayHeader, DaySink, DayStreamEncoder, IcebergError, MeasurementInfo, NodeListing,
     PolicyInfo, Source, TableListing, TableName,
@@ -19,7 +22,7 @@ use query::context::QueryContext;
 use query::error::QueryError;
 use query::read::{PointSelection, TableColumn, TableRange, scan_table};
 use replication::Duty;
-use sql::{SqlColumn, table_columns};
+use sql::{SqlColumn, columns_of_all_types};
 use storage::{Database, Engine, ReadView, Schema, StorageError, Table, TimeSpan};
 use twox_hash::XxHash3_64;
 
@@ -92,12 +95,12 @@ impl NodeSource {
         let fingerprint = || self.fingerprints(name, time).remove(&day);
         for _ in 0..VIEW_ATTEMPTS {
             let fingerprint_before = fingerprint();
-            let columns_before = table_columns(&self.engine, table);
+            let columns_before = columns_of_all_types(&self.engine, table);
             let view = self.engine.read_view(name, time).map_err(node_error)?;
             let Some(view) = view.filter(|view| Arc::ptr_eq(&view.table, table)) else {
                 break;
             };
-            let columns = table_columns(&self.engine, table);
+            let columns = columns_of_all_types(&self.engine, table);
             if columns_before.iter().all(|column| columns.contains(column)) {
                 let is_covered = view.runs.is_empty() && fingerprint() == fingerprint_before;
                 return Ok(DayView {
@@ -157,7 +160,7 @@ impl Source for NodeSource {
         let measurement = before.map(|(table, identity)| MeasurementInfo {
             identity,
             days: self.fingerprints(&name, TimeSpan::ALL),
-            columns: export_columns(&table_columns(&self.engine, &table)),
+            columns: export_columns(&columns_of_all_types(&self.engine, &table)),
         });
         let (after, databases) = self.engine.with_schema(|schema| {
             let databases = schema.databases.values().filter(|database| {
@@ -205,6 +208,7 @@ impl Source for NodeSource {
 
         let columns = day_view.columns.into_iter();
         let columns: Vec<TableColumn> = columns.map(|column| column.source).collect();
+        let are_read_as_floats = are_read_as_floats(&columns);
         let ranges = [TableRange {
             time: day_span(day),
             series: None,
@@ -212,21 +216,31 @@ impl Source for NodeSource {
 
         let context = self.scan_context();
         let mut written = Ok(());
-        let scanned = scan_table(
-            &day_view.view,
-            &columns,
-            &ranges,
-            PointSelection::ALL,
-            &context,
-            |arrays| {
-                let arrays = (0..).zip(arrays);
-                let arrays = arrays.map(|(index, array)| (format!("{index}"), array, true));
-                written = RecordBatch::try_from_iter_with_nullable(arrays)
-                    .map_err(IcebergError::from)
-                    .and_then(|batch| sink.write(&batch));
-                written.is_ok()
-            },
-        );
+        let scanned =
+            scan_table(
+                &day_view.view,
+                &columns,
+                &ranges,
+                PointSelection::ALL,
+                &context,
+                |arrays| {
+                    let arrays = arrays.into_iter().zip(&are_read_as_floats).map(
+                        |(array, is_read_as_float)| {
+                            if *is_read_as_float {
+                                keep_large_integers(&array)
+                            } else {
+                                array
+                            }
+                        },
+                    );
+                    let arrays = (0..).zip(arrays);
+                    let arrays = arrays.map(|(index, array)| (format!("{index}"), array, true));
+                    written = RecordBatch::try_from_iter_with_nullable(arrays)
+                        .map_err(IcebergError::from)
+                        .and_then(|batch| sink.write(&batch));
+                    written.is_ok()
+                },
+            );
 
         match scanned {
             Ok(()) => written,
@@ -234,6 +248,20 @@ impl Source for NodeSource {
             Err(error) => Err(IcebergError::Node(error.into())),
         }
     }
+}
+
+/// For each column, whether it has integers that are also in a column of floats.
+fn are_read_as_floats(columns: &[TableColumn]) -> Vec<bool> {
+    let field_of = |column: &TableColumn| match column {
+        TableColumn::Field(field) => Some((field.name.clone(), field.field_type)),
+        TableColumn::Time | TableColumn::Tag(_) => None,
+    };
+    let fields: Vec<_> = columns.iter().filter_map(field_of).collect();
+
+    columns
+        .iter()
+        .map(|column| field_of(column).is_some_and(|field| is_read_as_float(&field, &fields)))
+        .collect()
 }
 
 /// Sends a day as the stream that [`iceberg::DayStreamDecoder`] reads, until `send` returns false.

@@ -22,4 +22,4 @@ pub use error::SqlError;
 pub use execute::{SqlStatement, execute};
 pub use pool::{EnginePool, EngineSlot, PoolSettings};
 pub use process::EngineLimits;
-pub use table::{SqlColumn, table_columns};
+pub use table::{SqlColumn, columns_of_all_types, table_columns};

@@ -1,6 +1,6 @@
 //! The columns of a measurement in SQL.
 
-use export_formats::{ColumnSource, FileContext, name_columns, name_other_types};
+use export_formats::{ColumnSource, FileContext, is_read_as_float, name_columns, name_other_types};
 use points::FieldType;
 use query::read::TableColumn;
 use query::scan::FieldRef;
@@ -32,8 +32,20 @@ impl SqlColumn {
 }
 
 /// The current columns of a table.
+///
+/// A field can have different types in different shard groups. Integers are read as floats if the field is a float
+/// anywhere. Values of any other additional type get a column such as `level_string`, so that none is hidden.
 #[must_use]
 pub fn table_columns(storage: &Engine, table: &Table) -> Vec<SqlColumn> {
+    let fields = table.fields();
+    let mut other_types = table.other_types();
+    other_types.retain(|field| !is_read_as_float(field, &fields));
+    list_columns(&storage.tag_keys(table), &fields, other_types)
+}
+
+/// Like [`table_columns`], but integers that are read as floats have a column of their own too.
+#[must_use]
+pub fn columns_of_all_types(storage: &Engine, table: &Table) -> Vec<SqlColumn> {
     list_columns(
         &storage.tag_keys(table),
         &table.fields(),
@@ -42,9 +54,6 @@ pub fn table_columns(storage: &Engine, table: &Table) -> Vec<SqlColumn> {
 }
 
 /// Lists the time, the tags and the fields, named as in a Parquet export.
-///
-/// A field can have different types in different shard groups. Integers are read as floats if the field is a float
-/// anywhere. Values of any other additional type get a column such as `level_string`, so that none is hidden.
 fn list_columns(
     tags: &[String],
     fields: &[(String, FieldType)],
@@ -91,7 +100,6 @@ mod tests {
         ];
         let other_types = vec![
             field("n", FieldType::Unsigned),
-            field("v", FieldType::Integer),
             field("v", FieldType::String),
         ];
         let columns = list_columns(&["host".into(), "v".into()], &fields, other_types);

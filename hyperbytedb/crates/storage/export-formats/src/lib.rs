@@ -2,6 +2,7 @@
 
 mod days;
 mod digest;
+mod large_integers;
 mod lines;
 mod omitted;
 mod parquet;
@@ -15,6 +16,7 @@ use storage::{Database, Engine, StorageError, TableName, TableSnapshot, TimeSpan
 pub use days::{MeasurementColumns, PolicyLifetime, WarnedTime, expired_before, list_days};
 pub use digest::{DigestGranularity, write_digests};
 pub use export_protocol::*;
+pub use large_integers::{is_read_as_float, keep_large_integers};
 pub use lines::{create_statements, write_lines, write_point};
 pub use parquet::{NO_POINTS, write_parquet};
 pub use planned_points::write_points;

@@ -21,6 +21,8 @@ use storage::{
     Engine, PointOrder, StorageError, TableName, TimeSpan, arrow_type, coalesce, convert,
 };
 
+use crate::{is_read_as_float, keep_large_integers};
+
 /// Sent if there are no points, since an empty response would indicate a failure.
 pub const NO_POINTS: &[u8] = b"no points";
 
@@ -39,7 +41,7 @@ struct FileColumns {
 
 /// Writes the stored points of a time range (in nanoseconds, both ends inclusive) until `send` returns false. Sends
 /// [`NO_POINTS`] if there are none. If a field was written with several types, its column has the type that queries
-/// return, and numbers are converted to that type. Its other types get columns of their own, as in SQL.
+/// return, and numbers are converted to that type. Its other types get columns of their own.
 ///
 /// # Errors
 /// When a data file is missing or corrupt, or the points in memory cannot be flushed.
@@ -185,12 +187,17 @@ impl FileColumns {
             let values: StringArray = points.series.iter().map(|tags| tags.get(tag)).collect();
             arrays.push(take(&values, &series_indexes, None)?);
         }
-        for (name, field_type) in &self.other_types {
+        for field @ (name, field_type) in &self.other_types {
             let columns = points
                 .fields
                 .iter()
                 .filter(|column| column.name == *name && column.field_type() == *field_type);
-            arrays.push(merge_field_columns(columns, *field_type, points.rows())?);
+            let values = merge_field_columns(columns, *field_type, points.rows())?;
+            arrays.push(if is_read_as_float(field, &self.fields) {
+                keep_large_integers(&values)
+            } else {
+                values
+            });
         }
         for (name, field_type) in &self.fields {
             let columns = points.fields.iter().filter(|column| column.name == *name);
@@ -300,15 +307,15 @@ mod tests {
             .iter()
             .map(|field| field.name())
             .collect();
-        assert_eq!(names, ["time", "tag_v", "v_boolean", "v"]);
+        assert_eq!(names, ["time", "tag_v", "v_integer", "v_boolean", "v"]);
         let times = batch.column(0).as_primitive::<TimestampMicrosecondType>();
         assert_eq!(times.values().as_ref(), [1, -1, 2]);
         let tags: Vec<_> = batch.column(1).as_string::<i32>().iter().collect();
         assert_eq!(tags, [Some("a"), None, Some("a")]);
-        let booleans: Vec<_> = batch.column(2).as_boolean().iter().collect();
+        let booleans: Vec<_> = batch.column(3).as_boolean().iter().collect();
         assert_eq!(booleans, [None, None, Some(true)]);
         let values: Vec<_> = batch
-            .column(3)
+            .column(4)
             .as_primitive::<Float64Type>()
             .iter()
             .collect();

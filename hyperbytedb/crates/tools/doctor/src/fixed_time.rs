@@ -1,7 +1,7 @@
 //! Makes a statement end at a fixed time, so that two servers return the same points while new ones arrive.
 
 use influxql::ast::{BinaryOp, Expr, SelectStatement, Source, Statement};
-use influxql::{ensure_stack, find_zone, parse_query, reduce, split_condition};
+use influxql::{ensure_stack, find_zone, parse_query, reduce, split_select_condition};
 
 /// Replaces `now()` in the conditions of statements, and bounds each `SELECT` that would include newer points. `None`
 /// if nothing has to change, or if the text cannot be parsed, in which case it should be sent unchanged.
@@ -77,8 +77,8 @@ fn replace_now(condition: &mut Expr, cutoff: i64) -> bool {
 
 fn add_upper_bound(select: &mut SelectStatement, cutoff: i64) -> bool {
     let zone = select.timezone.as_deref().and_then(find_zone);
-    let range = split_condition(select.condition.as_ref(), cutoff, zone);
-    if range.is_err() || range.is_ok_and(|(_, range)| range.has_max) {
+    let split = split_select_condition(select.condition.as_ref(), cutoff, zone);
+    if split.is_err() || split.is_ok_and(|split| split.range.has_max) {
         return false;
     }
     let upper_bound = Expr::Binary {

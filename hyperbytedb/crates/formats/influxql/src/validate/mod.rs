@@ -21,7 +21,7 @@ use crate::ast::{Expr, Fill, SelectStatement, Source};
 use crate::depth::ensure_stack;
 use crate::reduce::math::MATH_FUNCTIONS;
 use crate::reduce::reduce_field;
-use crate::time_range::split_condition;
+use crate::time_range::{ConditionError, split_select_condition};
 
 type Result<T> = std::result::Result<T, ValidateError>;
 
@@ -57,6 +57,8 @@ struct SelectValidator {
     fill: Fill,
     limit: u64,
     has_target: bool,
+    /// True if this statement, or one around it, would take the times between two ranges for a pause of its series.
+    needs_one_range: bool,
     field_count: usize,
     /// The number of calls so far, including nested ones but not mathematical functions.
     call_count: usize,
@@ -79,6 +81,7 @@ impl SelectValidator {
             fill: select.fill,
             limit: select.limit,
             has_target: select.target.is_some(),
+            needs_one_range: false,
             field_count: 0,
             call_count: 0,
             call_depth: 0,
@@ -92,11 +95,21 @@ impl SelectValidator {
     /// Checks the `WHERE` and `GROUP BY` clauses.
     fn check_clauses(&mut self, select: &SelectStatement) -> Result<()> {
         let zone = select.zone();
-        let (residual, _) = split_condition(select.condition.as_ref(), self.now, zone)?;
-        if let Some(residual) = residual {
-            check_condition(&residual)?;
+        let split = split_select_condition(select.condition.as_ref(), self.now, zone)?;
+        if let Some(residual) = &split.residual {
+            check_condition(residual)?;
         }
         self.interval = dimension::check_dimensions(select)?;
+
+        self.needs_one_range |=
+            self.has_target || self.interval != 0 || select.following_feature().is_some();
+        // A subquery would compute its rows from the times between the ranges too.
+        let is_subquery = |source: &Source| matches!(source, Source::Subquery(_));
+        if split.has_several_ranges
+            && (self.needs_one_range || select.sources.iter().any(is_subquery))
+        {
+            return Err(ConditionError::SeveralRanges.into());
+        }
         Ok(())
     }
 
@@ -122,6 +135,7 @@ impl SelectValidator {
 
     fn check_subquery(&self, select: &SelectStatement) -> Result<()> {
         let mut validator = SelectValidator::new(select, self.now);
+        validator.needs_one_range = self.needs_one_range;
         validator.check_clauses(select)?;
         if !select.sort.is_empty() && validator.ascending != self.ascending {
             return Err(ValidateError::Statement(

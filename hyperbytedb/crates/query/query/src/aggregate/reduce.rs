@@ -29,51 +29,47 @@ impl Reducer for CountReducer {
     }
 }
 
-/// Sums values in their own type. Integers wrap.
-fn sum_range(rows: &ReducerInput<'_>, range: Range<usize>, sum: Option<Value>) -> Option<Value> {
-    Some(match rows.values {
-        Column::Float(array) => {
-            let initial = match sum {
-                Some(Value::Float(v)) => v,
-                _ => 0.0,
-            };
-            Value::Float(array.values()[range].iter().fold(initial, |a, b| a + b))
-        }
-        Column::Integer(array) => {
-            let initial = match sum {
-                Some(Value::Integer(v)) => v,
-                _ => 0,
-            };
-            let values = &array.values()[range];
-            Value::Integer(values.iter().fold(initial, |a, b| a.wrapping_add(*b)))
-        }
-        Column::Unsigned(array) => {
-            let initial = match sum {
-                Some(Value::Unsigned(v)) => v,
-                _ => 0,
-            };
-            let values = &array.values()[range];
-            Value::Unsigned(values.iter().fold(initial, |a, b| a.wrapping_add(*b)))
-        }
-        _ => return None,
-    })
-}
-
+/// The sum of a bucket's values. Integers may leave their 64 bits on the way.
 #[derive(Default)]
-pub(super) struct SumReducer {
-    sum: Option<Value>,
+pub(super) enum SumReducer {
+    #[default]
+    Empty,
+    Float(f64),
+    Integer(i128),
+    Unsigned(i128),
 }
 
 impl Reducer for SumReducer {
     fn push(&mut self, rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
-        self.sum = sum_range(rows, range, self.sum.take());
+        let (float_sum, integer_sum) = match *self {
+            Self::Empty => (0.0, 0),
+            Self::Float(sum) => (sum, 0),
+            Self::Integer(sum) | Self::Unsigned(sum) => (0.0, sum),
+        };
+
+        *self = match rows.values {
+            Column::Float(array) => {
+                Self::Float(array.values()[range].iter().fold(float_sum, |a, b| a + b))
+            }
+            Column::Integer(array) => {
+                Self::Integer(integer_sum + i64::exact_sum(&array.values()[range]))
+            }
+            Column::Unsigned(array) => {
+                Self::Unsigned(integer_sum + u64::exact_sum(&array.values()[range]))
+            }
+            _ => Self::Empty,
+        };
         Ok(())
     }
 
     fn finish(&mut self, start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
-        if let Some(sum) = self.sum.take() {
-            out.push(start, &sum, &[]);
-        }
+        let sum = match std::mem::take(self) {
+            Self::Empty => return Ok(()),
+            Self::Float(sum) => Ok(Value::Float(sum)),
+            Self::Integer(sum) => i64::try_from(sum).map(Value::Integer),
+            Self::Unsigned(sum) => u64::try_from(sum).map(Value::Unsigned),
+        };
+        out.push(start, &sum.map_err(|_| QueryError::sum_overflow())?, &[]);
         Ok(())
     }
 }

@@ -6,7 +6,7 @@ use influxql::ensure_stack;
 use super::SourceTable;
 use crate::error::QueryError;
 use crate::expression::{Expression, TextPattern, column_type, integer_cast};
-use crate::system_names::MEASUREMENT_KEY;
+use crate::system_names::{MEASUREMENT_KEY, TIME_KEY};
 
 /// What remains of a condition after it has been simplified for one table.
 #[derive(Debug, Clone, PartialEq)]
@@ -105,6 +105,7 @@ fn resolve(name: &str, cast: Option<DataType>, table: &SourceTable) -> TypedExpr
     let is_numeric = |t| matches!(t, DataType::Float | DataType::Integer | DataType::Unsigned);
     let stored_type = info.field_type(name).map(column_type);
     TypedExpr::leaf(match (cast, stored_type) {
+        _ if name == TIME_KEY && cast == Some(DataType::Integer) => reference(cast),
         _ if name == MEASUREMENT_KEY => Expr::String(table.name.measurement.clone()),
         (Some(DataType::Tag) | None, _) if info.has_tag(name) => reference(Some(DataType::Tag)),
         (Some(DataType::Tag) | None, _) => Expr::String(String::new()),

@@ -14,6 +14,7 @@ use crate::scan::{
     Comparison, Condition, FieldComparison, FieldRef, FieldType, Number, Predicate, RowTest,
     TestInput,
 };
+use crate::system_names::TIME_KEY;
 
 /// Translates the condition of a [`TableFilter::Where`](super::filter::TableFilter::Where).
 ///
@@ -129,7 +130,7 @@ fn field_comparison(op: BinaryOp, lhs: &Expr, rhs: &Expr) -> Option<FieldCompari
             Expr::Unsigned(value) => Number::Unsigned(*value),
             _ => return None,
         };
-        let field = field_ref(name, (*cast)?)?;
+        let field = field_ref(name, (*cast)?).filter(|_| name != TIME_KEY)?;
         let is_numeric = !matches!(field.field_type, FieldType::String | FieldType::Boolean);
         is_numeric.then_some(FieldComparison {
             field,
@@ -169,6 +170,7 @@ impl ExpressionTest {
         let expression = Expression::compile_condition(expr, &mut |name, cast| {
             inputs.push(match cast? {
                 DataType::Tag => TestInput::Tag(name.to_owned()),
+                _ if name == TIME_KEY => TestInput::Time,
                 cast => TestInput::Field(field_ref(name, cast)?),
             });
             Some(inputs.len() - 1)

@@ -141,6 +141,8 @@ pub enum TestInput {
     Tag(String),
     /// Null if the point lacks the field.
     Field(FieldRef),
+    /// Integers, in nanoseconds since 1970.
+    Time,
 }
 
 impl Condition {

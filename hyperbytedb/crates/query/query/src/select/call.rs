@@ -14,7 +14,7 @@ use influxql::ast::{DataType, Fill};
 
 use super::fill::fill;
 use super::source::{ColumnRequest, ScanContext};
-use crate::aggregate::{EndOfOutput, ReduceFunction};
+use crate::aggregate::ReduceFunction;
 use crate::blocks::{GroupKey, GroupSeries, apply_direction};
 use crate::distinct::Named;
 use crate::error::QueryError;
@@ -230,7 +230,6 @@ pub struct Grouping {
     pub dimensions: Vec<String>,
     pub ascending: bool,
     pub interval: Option<influxql::Interval>,
-    pub end_state: EndOfOutput,
     /// Restricts the result to these groups if they are known in advance.
     pub groups: Option<Arc<BTreeSet<GroupKey>>>,
 }

@@ -71,7 +71,6 @@ pub(super) fn run_raw<'a>(
         sorted_by_time: false,
         top_n: None,
         end_rows: None,
-        bounded_columns: Vec::new(),
     };
     let input = source::read_rows(select, &request, scans)?;
     let input = slice_for_outputs(input, outputs.len(), scope.fill, &scans.budget);

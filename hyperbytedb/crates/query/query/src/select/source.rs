@@ -82,9 +82,6 @@ pub struct RowRequest {
     pub allow_mixed_types: bool,
     /// True if the rows of each group must be sorted by time even if a subquery orders them otherwise.
     pub sorted_by_time: bool,
-    /// Indices of the columns to truncate. Once a subquery returns a value outside `time` in such a column, that value
-    /// and all later ones become null, including those of later groups.
-    pub bounded_columns: Vec<usize>,
     /// If set, tables may omit rows that are not in the top or bottom N. Its `field` is an index into `columns`.
     pub top_n: Option<TopN>,
     /// If set, tables may omit all other rows. Its `field` is an index into `columns`.

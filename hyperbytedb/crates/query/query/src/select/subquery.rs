@@ -35,16 +35,14 @@ pub(crate) fn subquery_rows<'a>(
     let dimensions = inner_dimensions(inner, request);
     let rows = run_inner(inner, condition, request, scans)?;
     if dimensions == request.dimensions {
-        return Ok(truncate_to_time_range(rows, inner, request));
+        return Ok(rows);
     }
+
     let has_buckets = !inner.is_raw() && inner.interval.or(request.interval).is_some();
     // Filled results are returned series by series, others bucket by bucket.
-    if has_buckets && !matches!(inner_fill(inner), Fill::None) {
-        let rows = truncate_to_time_range(rows, inner, request);
-        return regroup(rows, request.ascending, request.sorted_by_time, scans);
-    }
-    let rows = regroup(rows, request.ascending, true, scans)?;
-    Ok(truncate_to_time_range(rows, inner, request))
+    let is_filled = has_buckets && !matches!(inner_fill(inner), Fill::None);
+    let sorted_by_time = request.sorted_by_time || !is_filled;
+    regroup(rows, request.ascending, sorted_by_time, scans)
 }
 
 /// The keys by which a subquery is grouped: its own and those of the outer statement, sorted.
@@ -291,49 +289,6 @@ fn project_blocks<'a>(
             })
             .collect();
         Ok(Block { columns, ..block })
-    }))
-}
-
-/// Truncates columns at the first value outside the requested range, as InfluxDB does for aggregates without buckets.
-/// The first bucket of a subquery often begins before the range.
-///
-/// InfluxDB has no subquery that follows its series, so such a one keeps its rows. Otherwise the highest daily use of
-/// the last 30 days would be empty, unless the range began at midnight.
-fn truncate_to_time_range<'a>(
-    blocks: BlockStream<'a>,
-    inner: &SelectPlan,
-    request: &RowRequest,
-) -> BlockStream<'a> {
-    if request.bounded_columns.is_empty() || inner.follows_series() {
-        return blocks;
-    }
-    let time = request.time;
-    let mut truncation_states: Vec<(usize, bool)> = request
-        .bounded_columns
-        .iter()
-        .map(|index| (*index, false))
-        .collect();
-    Box::new(blocks.map(move |block| {
-        let mut block = block?;
-        let is_outside = |row: &usize| !time.contains(block.times[*row]);
-        let first_outside = (0..block.len()).find(is_outside);
-        for (index, is_truncated) in &mut truncation_states {
-            let Some(column) = block.columns.get(*index) else {
-                continue;
-            };
-            let len = column.len();
-            let end = match first_outside {
-                _ if *is_truncated => Some(0),
-                Some(from) => (from..len).find(|row| is_outside(row) && !column.is_null(*row)),
-                None => None,
-            };
-            if let Some(end) = end {
-                *is_truncated = true;
-                let nulls = Column::nulls(column.data_type(), len - end);
-                block.columns[*index] = Column::concat(&[column.slice(0, end), nulls])?;
-            }
-        }
-        Ok(block)
     }))
 }
 

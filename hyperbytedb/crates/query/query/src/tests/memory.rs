@@ -382,6 +382,7 @@ impl Row {
                         Column::repeated(&Value::String(self.tag(key)), 1).to_array()
                     }
                     TestInput::Field(field) => values(field),
+                    TestInput::Time => Column::repeated(&Value::Integer(self.time), 1).to_array(),
                 });
                 test.evaluate(&inputs.collect::<Vec<_>>(), 1).value(0)
             }
@@ -416,7 +417,7 @@ impl ScanReader for MemoryDatabase {
             match &scan.output {
                 ScanOutput::Rows { .. } => builder.push_rows(key, group, &scan.output),
                 ScanOutput::Aggregates { window, calls } => {
-                    builder.push_aggregates(key, group, *window, calls, scan);
+                    builder.push_aggregates(key, group, *window, calls, scan)?;
                 }
             }
         }
@@ -553,7 +554,7 @@ impl ResultBuilder {
         window: Option<ScanWindow>,
         calls: &[AggregateCall],
         scan: &Scan,
-    ) {
+    ) -> Result<(), QueryError> {
         let start = |time: i64| match window {
             Some(ScanWindow::Fixed(w)) => time - (time - w.offset).rem_euclid(w.every),
             Some(ScanWindow::Calendar(buckets)) => buckets.window(time).0,
@@ -572,6 +573,13 @@ impl ResultBuilder {
                 .iter()
                 .map(|call| aggregate(call, &rows, scan.descending))
                 .collect();
+            let overflows = |(call, result): (&AggregateCall, &Option<(i64, Value)>)| {
+                call.function == AggregateFunction::CheckedSum
+                    && matches!(result, Some((_, Value::Null)))
+            };
+            if calls.iter().zip(&results).any(overflows) {
+                return Err(QueryError::sum_overflow());
+            }
             if results.iter().all(Option::is_none) {
                 continue;
             }
@@ -590,6 +598,7 @@ impl ResultBuilder {
                 }
             }
         }
+        Ok(())
     }
 
     fn finish(self) -> Result<RecordBatch, QueryError> {
@@ -639,7 +648,14 @@ fn aggregate(call: &AggregateCall, rows: &[&Row], descending: bool) -> Option<(i
     let count = points.len();
     Some(match call.function {
         AggregateFunction::Count => (first.0, Value::Integer(count as i64)),
-        AggregateFunction::Sum => {
+        AggregateFunction::CheckedSum if data_type != DataType::Float => {
+            let sum = match data_type {
+                DataType::Integer => exact_sum(&points).try_into().map(Value::Integer),
+                _ => exact_sum(&points).try_into().map(Value::Unsigned),
+            };
+            (first.0, sum.unwrap_or(Value::Null))
+        }
+        AggregateFunction::Sum | AggregateFunction::CheckedSum => {
             let sum = match data_type {
                 DataType::Float => Value::Float(floats.sum()),
                 DataType::Integer => Value::Integer(exact_sum(&points) as i64),

@@ -47,8 +47,6 @@ pub struct QueryRequest {
     pub read_only: bool,
     /// The response does not wait for the result (`async=true`).
     pub is_async: bool,
-    /// Every error fails the response if its format cannot show errors. InfluxDB's clients expect an empty result instead.
-    pub is_strict: bool,
     /// Collects scan statistics, if the client requested them.
     pub scan_stats: Option<Arc<ScanStats>>,
     /// Receives the error of the first statement that fails, of which the response has only the message.

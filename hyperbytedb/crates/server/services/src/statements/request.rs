@@ -6,7 +6,7 @@
 //! query thread.
 //!
 //! As in InfluxDB, the error of a statement is part of a response with status 200. CSV has no place for it, so
-//! there the whole response fails, unless it is empty and the statement itself is at fault.
+//! there the whole response fails.
 
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -98,8 +98,6 @@ struct RequestExecution<'a> {
     /// The number of rows that may be read and the deadline, while the request is tried inline.
     inline_limits: Option<(u64, Instant)>,
     row_limit: RowLimit,
-    /// An earlier statement has returned rows.
-    has_rows: bool,
     /// What the wait of the current statement has found.
     earlier_writes: EarlierWrites,
     /// What the wait of the latest copy with a warning has found.
@@ -227,7 +225,6 @@ impl<'a> RequestExecution<'a> {
             outcome: StatementOutcome::default(),
             inline_limits,
             row_limit: RowLimit::new(request.row_limit),
-            has_rows: false,
             earlier_writes: EarlierWrites::default(),
             unconfirmed_copy: EarlierWrites::default(),
             failure: None,
@@ -243,7 +240,7 @@ impl<'a> RequestExecution<'a> {
         }
         let mut failed = false;
         for (id, statement) in request.query.statements.iter().enumerate() {
-            if self.row_limit.is_reached() || self.failure.is_some() {
+            if self.row_limit.is_reached() || failed && self.failure.is_some() {
                 break;
             }
             if failed {
@@ -295,7 +292,6 @@ impl<'a> RequestExecution<'a> {
             let outcome = std::mem::take(&mut self.outcome);
             has_result = result.is_ok();
             report.rows = outcome.rows;
-            self.has_rows |= outcome.rows > 0;
             result.err().or(outcome.error).map_or(Ok(()), |error| {
                 let message = self.error_message(&error);
                 Err(StatementFailure { error, message })
@@ -324,22 +320,17 @@ impl<'a> RequestExecution<'a> {
             }
         }
 
-        if !self.encoder.shows_errors() {
-            self.fail_response(statement, &error, message);
-        }
         // Skipping the rest of a script that revokes would leave more rights in place.
-        Ok(has_result || matches!(error, QueryError::Conflict(ConflictKind::RightRemains, _)))
-    }
-
-    /// Fails a response that would otherwise look complete.
-    fn fail_response(&mut self, statement: &Statement, error: &QueryError, message: String) {
-        // A script may drop the original next.
-        let is_copy = matches!(statement, Statement::Select(select) if select.target.is_some());
-        if !is_ordinary(error) {
-            self.failure = Some(QueryError::Unavailable(message).into());
-        } else if self.has_rows || is_copy || self.request.is_strict {
-            self.failure = Some(StatementError::Invalid(message));
+        let right_remains = matches!(error, QueryError::Conflict(ConflictKind::RightRemains, _));
+        if !self.encoder.shows_errors() {
+            // The response would otherwise look complete.
+            self.failure = Some(if is_ordinary(&error) {
+                StatementError::Invalid(message)
+            } else {
+                QueryError::Unavailable(message).into()
+            });
         }
+        Ok(right_remains || has_result && self.failure.is_none())
     }
 
     fn error_message(&self, error: &QueryError) -> String {

@@ -154,6 +154,15 @@ pub const RULES: &[HarmlessRule] = &[
         },
     },
     HarmlessRule {
+        id: "error-in-csv",
+        description: "InfluxDB answers a wrong statement with an empty CSV file instead of its error.",
+        explains: |exchange, difference| {
+            exchange.old.body.is_empty()
+                && exchange.request.path().ends_with("/query")
+                && is_status_change(difference, 200, 400)
+        },
+    },
+    HarmlessRule {
         id: "nesting",
         description: "Very deeply nested statements are rejected.",
         explains: |_, difference| {

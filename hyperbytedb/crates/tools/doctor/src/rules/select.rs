@@ -1,7 +1,7 @@
 //! Rules for `SELECT`.
 
 use influxql::ast::{Expr, Fill, SelectStatement, Source, Statement};
-use influxql::{find_zone, split_condition};
+use influxql::{find_zone, split_condition, split_select_condition};
 use serde_json::Value;
 
 use super::HarmlessRule;
@@ -161,6 +161,48 @@ pub const RULES: &[HarmlessRule] = &[
                 })
             });
             differs_by_overflow && calls_any(exchange, difference, &["mean", "moving_average"])
+        },
+    },
+    HarmlessRule {
+        id: "sum-overflow",
+        description: "InfluxDB returns a wrong number if a sum of integers does not fit 64 bits.",
+        explains: |exchange, difference| {
+            only_new_fails_with(difference, "does not fit 64 bits")
+                && calls_any(exchange, difference, &["sum"])
+        },
+    },
+    HarmlessRule {
+        id: "percentile-of-few-points",
+        description: "InfluxDB's result ends at a time bucket or a group that has too few points for its percentile.",
+        explains: |exchange, difference| {
+            only_adds_values(difference) && calls_any(exchange, difference, &["percentile"])
+        },
+    },
+    HarmlessRule {
+        id: "first-bucket-of-a-subquery",
+        description: "InfluxDB's aggregate ends at a time bucket of its subquery that starts before the time range.",
+        explains: |exchange, difference| {
+            let reduces_buckets = |select: &SelectStatement| {
+                let has_start = split_condition(select.condition.as_ref(), 0, None)
+                    .is_ok_and(|(_, range)| range.has_min);
+                let has_buckets = |select: &SelectStatement| time_bucket_args(select).is_some();
+                has_start
+                    && select.has_call()
+                    && !has_buckets(select)
+                    && with_subqueries(select).into_iter().any(has_buckets)
+            };
+            is_row_difference(difference) && any_select(exchange, difference, reduces_buckets)
+        },
+    },
+    HarmlessRule {
+        id: "or-of-time-ranges",
+        description: "InfluxDB intersects the time ranges that OR joins, and so usually returns nothing.",
+        explains: |exchange, difference| {
+            let has_several_ranges = |select: &SelectStatement| {
+                split_select_condition(select.condition.as_ref(), 0, None)
+                    .is_ok_and(|split| split.has_several_ranges)
+            };
+            is_row_difference(difference) && any_select(exchange, difference, has_several_ranges)
         },
     },
     HarmlessRule {
@@ -331,6 +373,23 @@ fn is_row_difference(difference: &Difference) -> bool {
             | DifferenceKind::RowOrder
             | DifferenceKind::Value
     )
+}
+
+fn only_adds_values(difference: &Difference) -> bool {
+    match difference.kind {
+        DifferenceKind::ExtraSeries | DifferenceKind::ExtraRow => true,
+        DifferenceKind::Value => difference.old.is_null(),
+        _ => false,
+    }
+}
+
+fn only_new_fails_with(difference: &Difference, phrase: &str) -> bool {
+    difference.kind == DifferenceKind::Error
+        && difference.old.is_null()
+        && difference
+            .new
+            .as_str()
+            .is_some_and(|text| text.contains(phrase))
 }
 
 fn only_old_fails(difference: &Difference) -> bool {

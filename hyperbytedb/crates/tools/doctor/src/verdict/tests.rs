@@ -165,6 +165,44 @@ fn errors_are_compared_without_ids_and_addresses() {
 }
 
 #[test]
+fn rules_for_the_bugs_of_influxdb_match_only_their_forms() {
+    let rows = |values: Value| points_reply(&["time", "v"], values);
+    let (short, whole) = (rows(json!([[1, 1]])), rows(json!([[1, 1], [2, 2]])));
+    let hours = "(SELECT mean(v) AS v FROM m GROUP BY time(1h))";
+
+    for (statement, rule) in [
+        (
+            "SELECT percentile(v, 10) FROM m GROUP BY time(1h), *",
+            Some("percentile-of-few-points"),
+        ),
+        (
+            &format!("SELECT top(v, 2) FROM {hours} WHERE time > 5 GROUP BY *"),
+            Some("first-bucket-of-a-subquery"),
+        ),
+        (&format!("SELECT top(v, 2) FROM {hours} GROUP BY *"), None),
+        (&format!("SELECT v FROM {hours} WHERE time > 5"), None),
+        (
+            "SELECT v FROM m WHERE time = 1 OR time = 2",
+            Some("or-of-time-ranges"),
+        ),
+        (
+            "SELECT v FROM m WHERE a = 'x' OR b = 'y' AND time > 0",
+            None,
+        ),
+    ] {
+        assert_eq!(
+            matching_rule(statement, &short, &whole),
+            rule,
+            "{statement}"
+        );
+    }
+    assert_eq!(
+        matching_rule("SELECT percentile(v, 10) FROM m", &whole, &short),
+        None
+    );
+}
+
+#[test]
 fn rules_match_only_documented_differences() {
     let rows = |values: Value| points_reply(&["time", "v"], values);
     let (first, second) = (rows(json!([[1, -5]])), rows(json!([[1, 5]])));

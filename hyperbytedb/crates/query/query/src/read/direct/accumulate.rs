@@ -40,6 +40,10 @@ pub trait Accumulator: MergeAny + Send {
     /// Returns the results of the slots in the given order. With `with_time`, a column of times follows the values,
     /// unless [`Accumulator::second_pass`] finds the times in a second pass.
     fn finish(&mut self, order: &[usize], with_time: bool) -> Vec<ArrayRef>;
+    /// Returns true if a result does not fit its type.
+    fn has_overflow(&self) -> bool {
+        false
+    }
     /// The bytes used by buffered values. Zero for accumulators that keep only a few numbers per slot.
     fn bytes(&self) -> usize {
         0
@@ -60,13 +64,14 @@ pub type AccumulatorFactory = Box<dyn Fn() -> Box<dyn Accumulator> + Send + Sync
 /// Creates the accumulator for a call.
 #[must_use]
 pub fn new_accumulator(call: &AggregateCall) -> Box<dyn Accumulator> {
-    use AggregateFunction::{Count, First, Max, Mean, Min, Sum};
+    use AggregateFunction::{CheckedSum, Count, First, Max, Mean, Min, Sum};
     if let Some(accumulator) = statistics::new_accumulator(call) {
         return accumulator;
     }
     match (call.function, call.field.field_type) {
         (Count, _) => Box::new(CountAccumulator(Vec::new())),
         (Sum, field_type) => sums::new_sum(field_type),
+        (CheckedSum, field_type) => sums::new_checked_sum(field_type),
         (Mean, field_type) => sums::new_mean(field_type),
         (function, field_type) => {
             let selector = match function {

@@ -352,6 +352,10 @@ impl AggregatePlan<'_> {
         if keys.is_empty() {
             return Ok(Box::new(std::iter::empty()));
         }
+        if total.accumulators.iter().any(|sum| sum.has_overflow()) {
+            return Err(QueryError::sum_overflow());
+        }
+
         let mut order = total.slots.sorted_slots(self.scan.descending);
         times.resize_with(self.calls.len(), || None);
         let mut finish_slots = |order: &[usize]| {

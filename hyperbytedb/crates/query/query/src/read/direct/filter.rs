@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int32Type;
-use arrow_array::{Array, ArrayRef, NullArray, StringArray};
+use arrow_array::{Array, ArrayRef, Int64Array, NullArray, StringArray};
 use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
 use arrow_schema::DataType;
 use storage::{ColumnId, FilePart, ReadView, Rows, SeriesFilter, SeriesSet};
@@ -251,6 +251,7 @@ impl TestedRows<'_> {
                     match input {
                         TestInput::Tag(key) => Arc::new(tag_column(view, key, rows)),
                         TestInput::Field(field) => values(field),
+                        TestInput::Time => Arc::new(Int64Array::from(rows.times.to_vec())),
                     }
                 };
                 let inputs: Vec<ArrayRef> = test.inputs().iter().map(read_input).collect();

@@ -15,7 +15,7 @@ fn summary_calls<'a>(
         let statistic = match call.function {
             AggregateFunction::Count => Statistic::Count,
             AggregateFunction::Sum => Statistic::Sum,
-            AggregateFunction::Mean => Statistic::ExactSum,
+            AggregateFunction::CheckedSum | AggregateFunction::Mean => Statistic::ExactSum,
             AggregateFunction::Min => Statistic::Min,
             AggregateFunction::Max => Statistic::Max,
             AggregateFunction::First => Statistic::First,

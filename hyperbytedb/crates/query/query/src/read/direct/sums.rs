@@ -1,5 +1,5 @@
-//! Accumulators for `sum` and `mean`. They differ in how they add integers: a sum wraps, as in InfluxDB, while a mean
-//! adds in 128 bits.
+//! Accumulators for `sum` and `mean`. They differ in how they add integers: a plain sum wraps, while a checked sum and
+//! a mean add in 128 bits.
 
 use std::marker::PhantomData;
 use std::ops::Range;
@@ -23,6 +23,16 @@ pub fn new_sum(field_type: FieldType) -> Box<dyn Accumulator> {
         FieldType::Float => Box::new(SumAccumulator::<Sum<Float64Type>>(Vec::new())),
         FieldType::Unsigned => Box::new(SumAccumulator::<Sum<UInt64Type>>(Vec::new())),
         _ => Box::new(SumAccumulator::<Sum<Int64Type>>(Vec::new())),
+    }
+}
+
+/// Like [`new_sum`], but reports a sum of integers that does not fit their type.
+#[must_use]
+pub fn new_checked_sum(field_type: FieldType) -> Box<dyn Accumulator> {
+    match field_type {
+        FieldType::Float => new_sum(field_type),
+        FieldType::Unsigned => Box::new(SumAccumulator::<CheckedSum<UInt64Type>>(Vec::new())),
+        _ => Box::new(SumAccumulator::<CheckedSum<Int64Type>>(Vec::new())),
     }
 }
 
@@ -50,6 +60,11 @@ trait SumFunction: 'static {
         values.iter().fold(Self::Total::ZERO, add)
     }
 
+    /// Returns true if a total gives a result.
+    fn fits(_total: Self::Total) -> bool {
+        true
+    }
+
     /// Builds the results from the total and the count of each slot that has values.
     fn results(slots: impl Iterator<Item = Option<(Self::Total, i64)>>) -> ArrayRef;
 }
@@ -66,6 +81,30 @@ impl<T: ArrowPrimitiveType> SumFunction for Sum<T> {
 
     fn results(slots: impl Iterator<Item = Option<(T::Native, i64)>>) -> ArrayRef {
         let sums = slots.map(|slot| slot.map(|(sum, _)| sum));
+        Arc::new(PrimitiveArray::<T>::from_iter(sums))
+    }
+}
+
+struct CheckedSum<T>(PhantomData<T>);
+
+impl<T: ArrowPrimitiveType<Native: Integer>> SumFunction for CheckedSum<T> {
+    type Input = T;
+    type Total = i128;
+
+    fn widen(value: T::Native) -> i128 {
+        value.into()
+    }
+
+    fn total(values: &[T::Native]) -> i128 {
+        Integer::exact_sum(values)
+    }
+
+    fn fits(total: i128) -> bool {
+        T::Native::try_from(total).is_ok()
+    }
+
+    fn results(slots: impl Iterator<Item = Option<(i128, i64)>>) -> ArrayRef {
+        let sums = slots.map(|slot| T::Native::try_from(slot?.0).ok());
         Arc::new(PrimitiveArray::<T>::from_iter(sums))
     }
 }
@@ -161,6 +200,10 @@ impl<F: SumFunction> Accumulator for SumAccumulator<F> {
     fn finish(&mut self, order: &[usize], _with_time: bool) -> Vec<ArrayRef> {
         let state = |slot: &usize| self.0.get(*slot).copied().filter(|(_, count)| *count > 0);
         vec![F::results(order.iter().map(state))]
+    }
+
+    fn has_overflow(&self) -> bool {
+        !self.0.iter().all(|(total, _)| F::fits(*total))
     }
 
     fn is_order_independent(&self) -> bool {

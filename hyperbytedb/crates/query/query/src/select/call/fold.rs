@@ -30,7 +30,6 @@ pub(super) fn compute_groups<'a>(
     let [PlanSource::Subquery(inner)] = select.sources.as_slice() else {
         return Ok(None);
     };
-    // Without buckets, the order of the rows decides which of them count: see `RowRequest::bounded_columns`.
     let can_fold = |(leaf, _): &(LeafCall, usize)| {
         leaf.buckets.every != 0 && BucketFolder::supports(&leaf.function)
     };

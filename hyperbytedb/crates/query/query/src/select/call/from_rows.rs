@@ -5,7 +5,7 @@ use std::sync::Arc;
 use influxql::ast::DataType;
 
 use super::{GroupStream, GroupValues, Grouping, LeafCall, fold};
-use crate::aggregate::{EndOfOutput, GroupReducer, ReduceFunction};
+use crate::aggregate::{GroupReducer, ReduceFunction};
 use crate::blocks::GroupSeries;
 use crate::blocks::{Block, BlockStream, PeekableBlocks};
 use crate::distinct::DistinctList;
@@ -32,16 +32,6 @@ pub(super) fn compute_groups<'a>(
         .iter()
         .map(|leaf| ((*leaf).clone(), column_index(&leaf.input)))
         .collect();
-    let bounded_columns = inputs
-        .iter()
-        .filter(|(leaf, _)| {
-            !matches!(
-                leaf.function,
-                ReduceFunction::Rows | ReduceFunction::Integral { .. }
-            )
-        })
-        .map(|(_, index)| *index)
-        .collect();
     let aux: Vec<usize> = aux.iter().map(column_index).collect();
 
     let Some(first) = leaves.first() else {
@@ -57,10 +47,6 @@ pub(super) fn compute_groups<'a>(
         interval: grouping.interval,
         allow_mixed_types: false,
         sorted_by_time: true,
-        bounded_columns: match first.buckets.every {
-            0 => bounded_columns,
-            _ => Vec::new(),
-        },
         top_n: match inputs.as_slice() {
             [(leaf, field)] => top_n_for(leaf, *field),
             _ => None,
@@ -142,17 +128,8 @@ pub(super) fn reduce_groups<'a>(
     let mut input = PeekableBlocks::new(rows);
     let budget = budget.clone();
     let ascending = grouping.ascending;
-    let mut end_states = vec![grouping.end_state.clone(); inputs.len()];
     Box::new(std::iter::from_fn(move || {
-        next_group(
-            &mut input,
-            &inputs,
-            &aux,
-            &mut end_states,
-            ascending,
-            &budget,
-        )
-        .transpose()
+        next_group(&mut input, &inputs, &aux, ascending, &budget).transpose()
     }))
 }
 
@@ -161,17 +138,13 @@ fn next_group(
     input: &mut PeekableBlocks<'_>,
     inputs: &[(LeafCall, usize)],
     aux: &[usize],
-    end_states: &mut [EndOfOutput],
     ascending: bool,
     budget: &MemoryBudget,
 ) -> Result<Option<GroupValues>, QueryError> {
     while let Some(key) = input.peek_key()? {
         let mut states: Vec<LeafState> = inputs
             .iter()
-            .zip(&*end_states)
-            .map(|((leaf, column_index), end_state)| {
-                LeafState::new(leaf, *column_index, aux, end_state, budget)
-            })
+            .map(|(leaf, column_index)| LeafState::new(leaf, *column_index, aux, budget))
             .collect();
         while let Some(block) = input.next_in_group(&key)? {
             budget.check()?;
@@ -181,8 +154,7 @@ fn next_group(
         }
         let leaves = states
             .into_iter()
-            .zip(&mut *end_states)
-            .map(|(state, end_state)| state.finish(end_state)?.sorted(ascending))
+            .map(|state| state.finish()?.sorted(ascending))
             .collect::<Result<Vec<_>, _>>()?;
         if leaves.iter().any(|series| !series.times.is_empty()) {
             return Ok(Some(GroupValues {
@@ -218,7 +190,6 @@ impl LeafState {
         leaf: &LeafCall,
         column_index: usize,
         aux: &[usize],
-        end_state: &EndOfOutput,
         budget: &MemoryBudget,
     ) -> LeafState {
         let data_type = leaf.input.data_type;
@@ -240,7 +211,6 @@ impl LeafState {
                 leaf.buckets,
                 column_index,
                 aux.to_vec(),
-                end_state.clone(),
                 budget,
             ))),
         }
@@ -270,13 +240,9 @@ impl LeafState {
         }
     }
 
-    fn finish(self, end_state: &mut EndOfOutput) -> Result<GroupSeries, QueryError> {
+    fn finish(self) -> Result<GroupSeries, QueryError> {
         match self {
-            LeafState::Reduce(reducer) => {
-                let (series, next_state) = reducer.finish()?;
-                *end_state = next_state;
-                Ok(series)
-            }
+            LeafState::Reduce(reducer) => reducer.finish(),
             LeafState::Integral { integrator, .. } => Ok(integrator.finish()),
             LeafState::Buffer(buffer) => {
                 let mut values = Column::concat(&buffer.values)?;

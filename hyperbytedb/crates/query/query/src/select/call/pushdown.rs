@@ -30,12 +30,7 @@ pub(super) fn is_pushable(select: &SelectPlan, leaf: &LeafCall) -> bool {
         .all(|source| matches!(source, PlanSource::Table(_)));
     let is_field = !matches!(leaf.input.data_type, None | Some(DataType::Tag));
     let is_supported = match &leaf.function {
-        // A bucket that has rows but no percentile can end the output. With several tables, no single scan can tell
-        // where that happens.
-        ReduceFunction::Percentile(percent) => {
-            let is_single_source = || percent.can_have_value() && select.sources.len() == 1;
-            has_numeric_input(leaf) && (percent.always_has_value() || is_single_source())
-        }
+        ReduceFunction::Percentile(percent) => has_numeric_input(leaf) && percent.can_have_value(),
         ReduceFunction::Stddev
         | ReduceFunction::Median
         | ReduceFunction::CountDistinct
@@ -82,7 +77,7 @@ fn has_numeric_input(leaf: &LeafCall) -> bool {
 fn reader_functions(function: &ReduceFunction) -> Vec<AggregateFunction> {
     match function {
         ReduceFunction::Count => vec![AggregateFunction::Count],
-        ReduceFunction::Sum => vec![AggregateFunction::Sum],
+        ReduceFunction::Sum => vec![AggregateFunction::CheckedSum],
         ReduceFunction::Mean => vec![AggregateFunction::Mean],
         ReduceFunction::Min => vec![AggregateFunction::Min],
         ReduceFunction::Max => vec![AggregateFunction::Max],
@@ -91,16 +86,7 @@ fn reader_functions(function: &ReduceFunction) -> Vec<AggregateFunction> {
         ReduceFunction::Spread => vec![AggregateFunction::Max, AggregateFunction::Min],
         ReduceFunction::Stddev => vec![AggregateFunction::Stddev],
         ReduceFunction::Median => vec![AggregateFunction::Median],
-        ReduceFunction::Percentile(percent) if percent.always_has_value() => {
-            vec![AggregateFunction::Percentile(*percent)]
-        }
-        // The count reveals buckets that have points but no percentile.
-        ReduceFunction::Percentile(percent) => {
-            vec![
-                AggregateFunction::Percentile(*percent),
-                AggregateFunction::Count,
-            ]
-        }
+        ReduceFunction::Percentile(percent) => vec![AggregateFunction::Percentile(*percent)],
         ReduceFunction::Mode => vec![AggregateFunction::Mode, AggregateFunction::Count],
         ReduceFunction::CountDistinct => vec![AggregateFunction::CountDistinct],
         // The caller also groups by the tag arguments, so only the extreme value of each group is needed.

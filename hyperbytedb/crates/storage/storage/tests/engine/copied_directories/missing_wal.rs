@@ -36,6 +36,7 @@ fn missing_wal_is_reported_if_its_points_were_unflushed_at_a_rebuild_of_the_cata
     flush_value(&engine, "m", 1, 1);
     write_value(&engine, "m", 2, 2);
     drop(engine);
+    fs::remove_dir_all(directory.path().join("meta")).unwrap();
     recover(&config(&directory)).unwrap();
     write_value(&start(&directory), "m", 3, 3);
     remove_wal(&directory);
