@@ -1,5 +1,6 @@
 //! `fill(hold, …)`, `time_held()` and `increase()` on a running node. The crate `query` tests their rules one by one.
 
+mod dropouts;
 mod model;
 mod totals;
 mod untidy;
@@ -7,7 +8,7 @@ mod untidy;
 use std::thread;
 use std::time::Duration;
 
-use process_tests::{Client, S3Service, Sandbox, wait};
+use process_tests::{Client, S3Service, Sandbox, advice, wait};
 use serde_json::{Value, json};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -192,30 +193,23 @@ fn earlier_points_and_rows_are_read_from_evicted_files() {
 }
 
 #[test]
-fn increase_warns_only_of_a_fill_that_invents_use() {
+fn increase_with_a_fill_that_invents_use_is_refused_and_the_advised_fills_give_the_true_total() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
     write(client, &[("m v=100", 1), ("m v=110", 2), ("m v=160", 6)]);
+    let hourly = |fill: &str| {
+        format!("SELECT 2 * increase(v) AS used FROM m WHERE {ON_MONDAY} GROUP BY time(1h) {fill}")
+    };
+    let total = |fill: &str| format!("SELECT sum(used) FROM ({})", hourly(fill));
 
-    for (function, fill, warns) in [
-        ("increase", "previous", true),
-        ("2 * increase", "linear", true),
-        ("increase", "0", false),
-        ("increase", "hold, 7d", false),
-        ("last", "previous", false),
-    ] {
-        let hourly = format!(
-            "SELECT {function}(v) AS used FROM m WHERE {ON_MONDAY} GROUP BY time(1h) fill({fill})"
-        );
-        for statement in [format!("SELECT sum(used) FROM ({hourly})"), hourly] {
-            let response = client.query("db", &statement).to_string();
-            assert_eq!(
-                response.contains("use fill(0), or fill(hold, "),
-                warns,
-                "{statement}"
-            );
+    for statement in [hourly("fill(previous)"), total("fill(linear)")] {
+        let refusal = client.query_error("db", &statement);
+
+        for start in ["fill(0", "fill(hold"] {
+            let advised = advice::find(&refusal, start);
+            assert_eq!(values(client, &total(advised)), json!([[120]]));
         }
     }
 }

@@ -154,19 +154,21 @@ export const errors_are_marked_in_the_editor = (browser, node) => {
   return withExplorer(browser, node, () => write(node, hourly('m')), test)
 }
 
-export const the_warning_of_a_fill_that_invents_use_is_shown = (browser, node) => {
+export const a_warning_of_the_node_is_shown_with_the_result = (browser, node) => {
   const test = async (page) => {
-    await run(
-      page,
-      "SELECT increase(v) FROM m WHERE time >= '2020-01-31' AND time < '2020-02-01' GROUP BY time(1h) fill(previous)",
-    )
-    await page.getByText('increase() with fill(previous) invents use').waitFor()
+    await page.route(/\/query\?.*chunked/, async (route) => {
+      const response = await route.fetch()
+      const warning = '"statement_id":0,"messages":[{"level":"warning","text":"mind the gap"}]'
+      await route.fulfill({ response, body: (await response.text()).replace('"statement_id":0', warning) })
+    })
+    await run(page, "SELECT v FROM m WHERE time >= '2020-01-31' AND time < '2020-02-01'")
+    await page.getByText('mind the gap').waitFor()
 
     await button(page, 'Add to dashboard…').click()
     await field(page, 'Name of the cell').fill('use')
     await field(page, 'Name of the new dashboard').fill('Meters')
     await submit(page, 'Add')
-    await cellOf(page, 'use').getByText('invents use').waitFor()
+    await cellOf(page, 'use').getByText('mind the gap').waitFor()
   }
   return withDashboards(node, () => withExplorer(browser, node, () => write(node, hourly('m')), test))
 }

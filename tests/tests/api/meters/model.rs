@@ -9,6 +9,7 @@ use std::ops::Range;
 use process_tests::random::{SeededRng, seed};
 use process_tests::{Client, Sandbox, setting};
 
+use super::dropouts::model_changes;
 use super::{DAY_NS, HOUR_NS};
 
 const TICK_NS: i64 = HOUR_NS / 2;
@@ -187,12 +188,16 @@ impl Question {
                 "room" => *room,
                 _ => "",
             };
+            let readings = series.iter().map(|(time, value)| (*time, *value));
+            let changes = model_changes(readings.filter(|(_, value)| self.accepts(*value)));
             for tick in self.times.clone().step_by(TICK_NS as usize) {
                 let start = self
                     .interval
                     .map_or(self.times.start, |interval| bucket_start(interval, tick));
                 let bucket = buckets.entry((group.to_owned(), start)).or_default();
                 self.observe(series, tick, bucket);
+                // The reading at the end of a tick tells what has happened in it.
+                bucket.changes.extend(changes.get(&(tick + TICK_NS)));
             }
         }
 
@@ -211,23 +216,6 @@ impl Question {
             if self.accepts(*value) {
                 bucket.points.push((*time, *value));
             }
-        }
-
-        // The reading at the end of a tick tells what has happened in it.
-        let reading = series
-            .get(&(tick + TICK_NS))
-            .filter(|value| self.accepts(**value));
-        let before = series
-            .range(..=tick)
-            .map(|(_, value)| value)
-            .rfind(|value| self.accepts(**value));
-        if let (Some(before), Some(reading)) = (before, reading) {
-            let has_restarted = (0.0..before * 9.0).contains(&(reading * 10.0));
-            bucket.changes.push(if has_restarted {
-                *reading
-            } else {
-                reading - before
-            });
         }
     }
 }

@@ -9,12 +9,12 @@ use serde_json::{Value, json};
 
 use super::{DAY_NS, HOUR_NS, MONDAY, TIMEOUT, values, write};
 
-fn sandbox() -> Sandbox {
+pub(super) fn sandbox() -> Sandbox {
     Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"")
 }
 
 /// Creates the database, whose default policy `raw` has this duration, and the policy `archive`.
-fn create_database(client: &Client, duration: &str) {
+pub(super) fn create_database(client: &Client, duration: &str) {
     client.run(&format!(
         "CREATE DATABASE db WITH DURATION {duration} SHARD DURATION 1d NAME raw"
     ));
@@ -22,7 +22,7 @@ fn create_database(client: &Client, duration: &str) {
 }
 
 /// Runs statements that start backfills. Returns the state and the error of each when all have ended.
-fn backfill(client: &Client, statements: &str) -> Vec<(Value, Value)> {
+pub(super) fn backfill(client: &Client, statements: &str) -> Vec<(Value, Value)> {
     client.run(statements);
     wait::until("the backfills end", TIMEOUT, || {
         let rows = client.rows("", "SHOW BACKFILLS");
@@ -133,7 +133,7 @@ fn take_over_integer_totals(client: &Client) {
 }
 
 /// The fields of the totals in an export, which shows the type of each.
-fn exported_totals(client: &Client) -> Vec<String> {
+pub(super) fn exported_totals(client: &Client) -> Vec<String> {
     let export = client.get("/api/v1/export?db=db&rp=archive").text();
     export
         .lines()
@@ -143,7 +143,7 @@ fn exported_totals(client: &Client) -> Vec<String> {
 }
 
 #[test]
-fn query_stores_integers_only_in_the_shard_group_in_which_a_client_has_stored_some() {
+fn whole_totals_of_floats_are_integers_only_in_the_shard_group_in_which_a_client_has_stored_some() {
     let sandbox = sandbox();
     let node = sandbox.start();
     let client = node.client();

@@ -5,6 +5,7 @@ mod element;
 mod fold;
 mod followed;
 mod follower;
+mod meter;
 mod reduce;
 mod selector;
 mod top;
@@ -25,6 +26,7 @@ use crate::window::TimeBuckets;
 pub(crate) use fold::BucketFolder;
 pub(crate) use followed::{FollowedFunction, SeriesPoint};
 pub(crate) use follower::{ConditionState, HoldRule, SeriesFollower};
+pub(crate) use meter::{ReadingHistory, ReadingVisitor};
 
 /// A function that reduces the rows of a bucket.
 #[derive(Debug, Clone, PartialEq)]

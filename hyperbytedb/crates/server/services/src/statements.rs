@@ -10,7 +10,6 @@ mod delete;
 mod earlier_writes;
 mod error;
 mod export;
-mod fill_warning;
 mod flux;
 mod influxql_read;
 mod into;

@@ -24,10 +24,10 @@ pub fn validate_continuous_select(select: &SelectStatement) -> Result<()> {
         return Ok(());
     };
 
-    validate_select(select)?;
+    // The remedies of an ordinary `SELECT` come second, because some of them are refused here.
     match find_obstacle(select) {
         Some(obstacle) => Err(ValidateError::UnsupportedInContinuousQuery { feature, obstacle }),
-        None => Ok(()),
+        None => validate_select(select),
     }
 }
 
@@ -104,7 +104,7 @@ mod tests {
             ("increase(v)", "m", "LIMIT 1", "LIMIT"),
             ("increase(v)", "m", "OFFSET 1", "OFFSET"),
             ("increase(v)", "m", "fill(0)", "fill()"),
-            ("increase(v)", "m", "fill(previous)", "fill()"),
+            ("increase(v)", "m", "fill(previous)", "null, none or hold"),
             (
                 "max(x)",
                 "(SELECT x FROM (SELECT mean(v) AS x FROM m fill(hold, 1h)))",

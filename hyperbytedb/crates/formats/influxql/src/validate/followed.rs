@@ -97,6 +97,12 @@ impl SelectValidator {
             Some("ORDER BY time DESC, not even that of an outer query; remove DESC")
         } else if select.slimit > 0 || select.soffset > 0 {
             Some("SLIMIT or SOFFSET; select the series with WHERE, or limit them in an outer query")
+        } else if matches!(select.fill, Fill::Previous | Fill::Linear) {
+            // Only `increase()` gets here, since the other functions need `fill(hold, …)`.
+            Some(
+                "fill(previous) or fill(linear), which invent use in each time bucket without a reading; use `fill(0)`, \
+                 or `fill(hold, 7d)` to get 0 for at most seven days after a reading",
+            )
         } else {
             None
         }
@@ -212,6 +218,10 @@ mod tests {
             (
                 "SELECT x FROM (SELECT last(v) AS x FROM m fill(hold, 1h)) ORDER BY time DESC",
                 "DESC",
+            ),
+            (
+                "SELECT sum(x) FROM (SELECT increase(v) AS x FROM m fill(linear)) GROUP BY time(1h)",
+                "invent use",
             ),
             ("SELECT increase(v) FROM m SLIMIT 1", "SLIMIT"),
             ("SELECT last(v) FROM m fill(hold, 1h) SOFFSET 1", "SOFFSET"),

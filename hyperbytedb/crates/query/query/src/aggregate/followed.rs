@@ -3,7 +3,6 @@
 //! These are the rules for the result of one bucket. [`super::follower`] finds what happens in each bucket.
 
 use std::cmp::Ordering;
-use std::ops::{Mul, Sub};
 
 use influxql::ast::DataType;
 
@@ -148,23 +147,12 @@ impl BucketTotal {
     }
 
     /// Adds what a meter has counted between two readings.
-    pub fn add_change(&mut self, before: &Value, reading: &Value) -> Result<(), QueryError> {
-        match (self, before, reading) {
-            (Self::FloatChange(sum), Value::Float(before), Value::Float(reading)) => {
-                *sum += meter_change(*before, *reading);
-            }
-            (Self::IntegerChange(sum), Value::Integer(before), Value::Integer(reading)) => {
-                *sum += meter_change(i128::from(*before), i128::from(*reading));
-            }
-            (Self::IntegerChange(sum), Value::Unsigned(before), Value::Unsigned(reading)) => {
-                *sum += meter_change(i128::from(*before), i128::from(*reading));
-            }
-            (Self::Unknown, _, _) => {}
-            _ => {
-                return Err(QueryError::Internal(
-                    "the readings of increase() do not have the planned type".to_owned(),
-                ));
-            }
+    pub fn add_change(&mut self, change: MeterChange) -> Result<(), QueryError> {
+        match (self, change) {
+            (Self::FloatChange(sum), MeterChange::Float(change)) => *sum += change,
+            (Self::IntegerChange(sum), MeterChange::Integer(change)) => *sum += change,
+            (Self::Unknown, _) => {}
+            _ => return Err(unplanned_type()),
         }
         Ok(())
     }
@@ -203,18 +191,28 @@ impl BucketTotal {
     }
 }
 
-/// What a meter has counted between two readings. A fall to under 90 % is a restart from zero, as in Home Assistant.
-/// Smaller falls and falls below zero are errors that a later reading corrects, so they are subtracted.
-fn meter_change<T>(before: T, reading: T) -> T
-where
-    T: Copy + PartialOrd + From<u8> + Mul<Output = T> + Sub<Output = T>,
-{
-    let is_restart = reading >= T::from(0) && reading * T::from(10) < before * T::from(9);
-    if is_restart {
-        reading
-    } else {
-        reading - before
+/// What a meter has counted between two readings.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum MeterChange {
+    Float(f64),
+    Integer(i128),
+}
+
+impl From<f64> for MeterChange {
+    fn from(change: f64) -> Self {
+        Self::Float(change)
     }
+}
+
+impl From<i128> for MeterChange {
+    fn from(change: i128) -> Self {
+        Self::Integer(change)
+    }
+}
+
+#[cold]
+pub(super) fn unplanned_type() -> QueryError {
+    QueryError::Internal("the readings of increase() do not have the planned type".to_owned())
 }
 
 /// Returns true if a selector prefers `point` to `other`.

@@ -10,6 +10,7 @@ use influxql::ast::DataType;
 
 use super::SeriesBuilder;
 use super::followed::{BucketTotal, FollowedFunction, SeriesPoint};
+use super::meter::{Meter, ReadingHistory};
 use crate::blocks::GroupSeries;
 use crate::error::QueryError;
 use crate::expression::column::Column;
@@ -63,8 +64,8 @@ pub(crate) struct SeriesFollower {
     /// For `increase()`, the latest reading that has met the condition. It is counted once no larger one can follow at
     /// the same time.
     uncounted_reading: Option<SeriesPoint>,
-    /// The reading before that one.
-    reading: Option<Value>,
+    /// Has the readings before that one.
+    meter: Meter,
     repeated_times: RepeatedTimes,
     totals: BucketTotals,
 }
@@ -85,7 +86,7 @@ impl SeriesFollower {
             condition: ConditionState::after_point(true),
             counted_until: i64::MIN,
             uncounted_reading: None,
-            reading: None,
+            meter: Meter::new(input),
             repeated_times,
             totals: BucketTotals {
                 function,
@@ -107,8 +108,8 @@ impl SeriesFollower {
     }
 
     /// Begins a series with the last reading before the range that meets the condition.
-    pub fn set_earlier_reading(&mut self, value: Value) {
-        self.reading = Some(value);
+    pub fn set_earlier_reading(&mut self, value: &Value) -> Result<(), QueryError> {
+        self.meter.set_earlier_reading(value)
     }
 
     /// Adds the next rows of the series. `mask` tells which of them meet the condition, if there is one. Rows without a
@@ -118,6 +119,7 @@ impl SeriesFollower {
         times: &[i64],
         values: &Column,
         mask: Option<&BooleanArray>,
+        history: &dyn ReadingHistory,
     ) -> Result<(), QueryError> {
         for (row, &time) in times.iter().enumerate() {
             let value = values.value(row);
@@ -128,7 +130,7 @@ impl SeriesFollower {
             let point = SeriesPoint { time, value };
             let meets_condition = mask.is_none_or(|mask| mask.value(row));
             if self.totals.function == FollowedFunction::Increase && meets_condition {
-                self.add_reading(point.clone())?;
+                self.add_reading(point.clone(), history)?;
             }
             if self.hold.is_some() {
                 self.count_held_value(time)?;
@@ -161,11 +163,11 @@ impl SeriesFollower {
     }
 
     /// Lets the last value of the series hold as long as it may. The next rows belong to another series.
-    pub fn end_series(&mut self) -> Result<(), QueryError> {
+    pub fn end_series(&mut self, history: &dyn ReadingHistory) -> Result<(), QueryError> {
         if let Some(reading) = self.uncounted_reading.take() {
-            self.count_reading(reading)?;
+            self.count_reading(&reading, history)?;
         }
-        self.reading = None;
+        self.meter = Meter::new(self.totals.input);
 
         self.count_held_value(i64::MAX)?;
         self.held = None;
@@ -178,10 +180,14 @@ impl SeriesFollower {
         self.totals.finish()
     }
 
-    fn add_reading(&mut self, reading: SeriesPoint) -> Result<(), QueryError> {
+    fn add_reading(
+        &mut self,
+        reading: SeriesPoint,
+        history: &dyn ReadingHistory,
+    ) -> Result<(), QueryError> {
         let time = reading.time;
         if let Some(earlier) = self.uncounted_reading.take_if(|other| other.time < time) {
-            self.count_reading(earlier)?;
+            self.count_reading(&earlier, history)?;
         }
 
         if self
@@ -194,23 +200,26 @@ impl SeriesFollower {
         Ok(())
     }
 
-    fn count_reading(&mut self, reading: SeriesPoint) -> Result<(), QueryError> {
+    fn count_reading(
+        &mut self,
+        reading: &SeriesPoint,
+        history: &dyn ReadingHistory,
+    ) -> Result<(), QueryError> {
+        let counted = self.meter.count(reading, history)?;
         let change_time = reading.time.saturating_sub(READING_DELAY_NS);
-        if self.totals.buckets.time.contains(change_time) {
-            match &self.reading {
-                Some(before) => {
-                    let bucket = self.totals.bucket_at(change_time)?;
-                    bucket.total.add_change(before, &reading.value)?;
-                }
-                // The stored total may include the change from a reading that has expired since.
-                None if self.repeated_times.contains(change_time) => {
-                    self.totals.bucket_at(change_time)?.total = BucketTotal::Unknown;
-                }
-                None => {}
-            }
+        if !self.totals.buckets.time.contains(change_time) {
+            return Ok(());
         }
 
-        self.reading = Some(reading.value);
+        if counted.is_in_doubt && self.repeated_times.contains(change_time) {
+            // The stored total may rest on readings that have expired since.
+            self.totals.bucket_at(change_time)?.total = BucketTotal::Unknown;
+        } else if let Some(change) = counted.change {
+            self.totals
+                .bucket_at(change_time)?
+                .total
+                .add_change(change)?;
+        }
         Ok(())
     }
 

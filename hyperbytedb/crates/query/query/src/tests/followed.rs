@@ -1,5 +1,6 @@
 //! Tests `fill(hold, …)`, `time_held()` and `increase()`. The process tests compare them with a model, on real files.
 
+mod dropouts;
 mod untidy;
 
 use std::sync::Arc;

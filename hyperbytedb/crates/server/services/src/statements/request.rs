@@ -29,7 +29,6 @@ use storage::{Schema, long_work};
 
 use super::earlier_writes::EarlierWrites;
 use super::error::StatementError;
-use super::fill_warning::fill_warning;
 use super::influxql_read::QueryRequest;
 use super::into;
 use super::mapped_names::check_removal;
@@ -568,7 +567,6 @@ impl<'a> RequestExecution<'a> {
                     engine.shortening_warning(&alter.database, &alter.name, duration_ns)
                 })
             }
-            Statement::Select(select) => fill_warning(select),
             Statement::DropUser { name } => users::drop_warning(name, engine),
             Statement::ShowGrants { user } => users::permissions_warning(user, engine),
             Statement::Revoke(revoke) if revoke.database.is_none() => {

@@ -2,13 +2,15 @@
 //!
 //! Every scan is grouped by the statement's keys first and by all other tags after them. The series thus arrive one by
 //! one, those of a group are adjacent, and the scans can be joined as they are read. One scan has the rows of the range.
-//! The points before the range come from a scan of `last()`, which does not read the older ones.
+//! The points before the range come from a scan of `last()`, which does not read the older ones. Those are read
+//! only for a series whose zeros may be a dropout.
 //!
 //! A table of a bare subquery lists only the tags that the subquery keeps. One series may then have several rows with the
 //! same time, even in different blocks.
 
 mod condition;
 mod held_condition;
+mod history;
 
 use std::sync::Arc;
 
@@ -16,6 +18,7 @@ use influxql::ast::{DataType, Expr};
 
 use self::condition::PointCondition;
 use self::held_condition::HeldCondition;
+use self::history::{SeriesHistory, TableHistory};
 use super::{GroupStream, GroupValues, Grouping, LeafCall};
 use crate::aggregate::{
     ConditionState, FollowedFunction, HoldRule, ReduceFunction, SeriesFollower, SeriesPoint,
@@ -25,12 +28,12 @@ use crate::distinct::DistinctList;
 use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::expression::value::Value;
-use crate::memory_budget::MemoryBudget;
 use crate::plan::filter::{TableFilter, for_table, tag_condition};
 use crate::plan::followed::{times_before, times_holding_into, with_closing_readings};
 use crate::plan::{SelectPlan, SourceTable, predicate};
-use crate::scan::{AggregateCall, AggregateFunction, FieldRef, Scan, ScanOutput, TimeSpan};
-use crate::scan_budget::RepeatedTimes;
+use crate::scan::{
+    AggregateCall, AggregateFunction, FieldRef, Predicate, Scan, ScanOutput, TimeSpan,
+};
 use crate::select::source::{ScanContext, readable_field, run_scan, tables_by_name};
 
 /// Computes leaf calls that share a time range and buckets. Each measurement is read when the previous one is done.
@@ -80,10 +83,34 @@ struct FollowRequest {
 struct TableLeaf {
     call: LeafCall,
     function: FollowedFunction,
-    /// The index among the fields of the rows and of the earlier points; `None` if the table lacks the field.
-    field: Option<usize>,
+    /// `None` if the table lacks the field.
+    field: Option<LeafField>,
     /// For `increase()`, the index among the fields of the earlier readings.
     meter: Option<usize>,
+}
+
+/// The field of a leaf call in one table.
+struct LeafField {
+    /// The index among the fields of the rows and of the earlier points.
+    index: usize,
+    scanned: FieldRef,
+    /// The type of the call.
+    data_type: DataType,
+}
+
+impl LeafField {
+    fn history<'a>(
+        &'a self,
+        table: &'a TableHistory<'a>,
+        series: &'a GroupKey,
+    ) -> SeriesHistory<'a> {
+        SeriesHistory {
+            table,
+            series,
+            field: &self.scanned,
+            data_type: self.data_type,
+        }
+    }
 }
 
 /// The fields that the scans of one table read.
@@ -112,7 +139,13 @@ impl TableFields {
         Ok(TableLeaf {
             call: call.clone(),
             function,
-            field: field.map(|field| self.all.insert(field)),
+            field: field
+                .zip(call.input.data_type)
+                .map(|(scanned, data_type)| LeafField {
+                    index: self.all.insert(scanned.clone()),
+                    scanned,
+                    data_type,
+                }),
             meter: meter.map(|field| self.meters.insert(field)),
         })
     }
@@ -165,8 +198,7 @@ struct TablePass<'a> {
     /// For each series, the last readings before the range that meet the condition, however old.
     earlier_readings: PeekableBlocks<'a>,
     rows: PeekableBlocks<'a>,
-    repeated_times: RepeatedTimes,
-    budget: MemoryBudget,
+    history: TableHistory<'a>,
 }
 
 impl<'a> TablePass<'a> {
@@ -206,11 +238,17 @@ impl<'a> TablePass<'a> {
             Some(expr) => PointCondition::compile(expr, &dimensions, &mut fields.all)?,
             None => None,
         };
-        let scan = |time: TimeSpan, filter: Option<Expr>, output: ScanOutput| {
+        // A point that fails the condition still ends a value, so only the tags can be left to the reader.
+        let tag_filter = filter.as_ref().and_then(tag_condition);
+        let tag_filter = tag_filter.map(predicate::translate).transpose()?;
+        let meter_filter = filter.filter(|_| !fields.meters.is_empty());
+        let meter_filter = meter_filter.map(predicate::translate).transpose()?;
+
+        let scan = |time: TimeSpan, filter: Option<Predicate>, output: ScanOutput| {
             let scan = Scan {
                 table: table.name.clone(),
                 time,
-                filter: filter.map(predicate::translate).transpose()?,
+                filter,
                 dimensions: dimensions.clone(),
                 descending: false,
                 output,
@@ -219,8 +257,6 @@ impl<'a> TablePass<'a> {
         };
         let no_scan = || PeekableBlocks::new(Box::new(std::iter::empty()));
 
-        // A point that fails the condition still ends a value, so only the tags can be left to the reader.
-        let tag_filter = filter.as_ref().and_then(tag_condition);
         let earlier_points = match request.hold {
             Some(hold) => {
                 let time = times_holding_into(range, hold.limit_ns);
@@ -231,7 +267,11 @@ impl<'a> TablePass<'a> {
         let (earlier_readings, row_times) = if fields.meters.is_empty() {
             (no_scan(), range)
         } else {
-            let readings = scan(times_before(range), filter, last_points(&fields.meters))?;
+            let readings = scan(
+                times_before(range),
+                meter_filter.clone(),
+                last_points(&fields.meters),
+            )?;
             (readings, with_closing_readings(range))
         };
         let rows = scan(row_times, tag_filter, all_rows(fields.all.into_vec()))?;
@@ -245,8 +285,12 @@ impl<'a> TablePass<'a> {
             earlier_points,
             earlier_readings,
             rows,
-            repeated_times: scans.context.scan_budget.repeated_times().clone(),
-            budget: scans.budget.clone(),
+            history: TableHistory {
+                table: table.name.clone(),
+                filter: meter_filter,
+                dimensions,
+                scans: scans.clone(),
+            },
         }))
     }
 
@@ -288,6 +332,7 @@ impl<'a> TablePass<'a> {
     }
 
     fn new_followers(&self) -> Vec<SeriesFollower> {
+        let scans = &self.history.scans;
         let new_follower = |leaf: &TableLeaf| {
             let LeafCall { input, buckets, .. } = &leaf.call;
             SeriesFollower::new(
@@ -295,8 +340,8 @@ impl<'a> TablePass<'a> {
                 input.data_type,
                 *buckets,
                 self.hold,
-                self.repeated_times.clone(),
-                &self.budget,
+                scans.context.scan_budget.repeated_times().clone(),
+                &scans.budget,
             )
         };
         self.leaves.iter().map(new_follower).collect()
@@ -308,7 +353,7 @@ impl<'a> TablePass<'a> {
         series: &GroupKey,
         followers: &mut [SeriesFollower],
     ) -> Result<(), QueryError> {
-        self.budget.check()?;
+        self.history.scans.budget.check()?;
         if let Some(block) = self.earlier_points.next_in_group(series)? {
             self.set_earlier_points(&block, followers)?;
         }
@@ -317,16 +362,19 @@ impl<'a> TablePass<'a> {
         }
 
         while let Some(block) = self.rows.next_in_group(series)? {
-            self.budget.check()?;
+            self.history.scans.budget.check()?;
             self.push_rows(&block, followers)?;
         }
 
         if let Some(held) = &mut self.held_condition {
             held.end_series();
         }
-        followers
-            .iter_mut()
-            .try_for_each(SeriesFollower::end_series)
+        for (leaf, follower) in self.leaves.iter().zip(followers) {
+            if let Some(field) = &leaf.field {
+                follower.end_series(&field.history(&self.history, series))?;
+            }
+        }
+        Ok(())
     }
 
     fn set_earlier_points(
@@ -341,8 +389,8 @@ impl<'a> TablePass<'a> {
             .transpose()?;
 
         for (leaf, follower) in self.leaves.iter().zip(followers) {
-            if let Some(field) = leaf.field
-                && let Some(point) = leaf.last_point(block, field)?
+            if let Some(field) = &leaf.field
+                && let Some(point) = leaf.last_point(block, field.index)?
             {
                 let state = match held_state {
                     Some(state) => state,
@@ -382,7 +430,7 @@ impl<'a> TablePass<'a> {
             if let Some(meter) = leaf.meter
                 && let Some(point) = leaf.last_point(block, meter)?
             {
-                follower.set_earlier_reading(point.value);
+                follower.set_earlier_reading(&point.value)?;
             }
         }
         Ok(())
@@ -399,10 +447,10 @@ impl<'a> TablePass<'a> {
 
         let states = held.push(block, self.condition.as_ref())?;
         for (leaf, follower) in self.leaves.iter().zip(followers) {
-            if let Some(field) = leaf.field {
+            if let Some(field) = &leaf.field {
                 follower.push_with_held_condition(
                     &block.times,
-                    &leaf.values(block, field)?,
+                    &leaf.values(block, field.index)?,
                     &states,
                 )?;
             }
@@ -422,8 +470,10 @@ impl<'a> TablePass<'a> {
             .transpose()?;
 
         for (leaf, follower) in self.leaves.iter().zip(followers) {
-            if let Some(field) = leaf.field {
-                follower.push(&block.times, &leaf.values(block, field)?, mask.as_ref())?;
+            if let Some(field) = &leaf.field {
+                let values = leaf.values(block, field.index)?;
+                let history = field.history(&self.history, &block.key);
+                follower.push(&block.times, &values, mask.as_ref(), &history)?;
             }
         }
         Ok(())
