@@ -3,6 +3,7 @@
 mod dropouts;
 mod model;
 mod totals;
+mod types;
 mod untidy;
 
 use std::thread;

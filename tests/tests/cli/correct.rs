@@ -198,8 +198,9 @@ fn condition_can_join_two_time_ranges_with_or() {
 }
 
 #[test]
-fn moved_values_keep_their_types_unless_the_target_declares_one() {
-    let home = Home::new("a v=1.5 1\nb v=2i 1\nintegers v=5i 2\ndeclared v=5i 2");
+fn moved_values_keep_their_types_in_a_shard_group_without_their_field_unless_it_declares_one() {
+    let later = format!("integers v=5i {LATER_NS}\n");
+    let home = Home::new(&format!("{later}a v=1.5 1\nb v=2i 1\ndeclared v=5i 2"));
     execute(
         home.node.client(),
         "ALTER MEASUREMENT declared ALTER FIELD v TYPE float",
@@ -209,14 +210,18 @@ fn moved_values_keep_their_types_unless_the_target_declares_one() {
     let cast = home.apply("UPDATE b SET _name = 'declared'", "b");
 
     assert!(
-        mixed.contains("gets float values beside its integer ones"),
+        mixed.contains("gets float values, but has integer ones at other times"),
         "{mixed}"
     );
     assert!(cast.contains("only the cast values"), "{cast}");
-    home.assert_values("integers v=1.5 1\nintegers v=5i 2\ndeclared v=2 1\ndeclared v=5 2");
+    home.assert_values(&format!(
+        "{later}integers v=1.5 1\ndeclared v=2 1\ndeclared v=5 2"
+    ));
 
     tools::run(&mut home.undo("b"));
-    home.assert_values("integers v=1.5 1\nintegers v=5i 2\nb v=2i 1\ndeclared v=5 2");
+    home.assert_values(&format!(
+        "{later}integers v=1.5 1\nb v=2i 1\ndeclared v=5 2"
+    ));
 }
 
 #[test]

@@ -22,7 +22,7 @@ use crate::http::common::error::HttpError;
 use crate::http::common::request::{HttpRequest, RequestParameters};
 use crate::http::common::response::{HttpResponse, json};
 
-const PARAMETERS: [&str; 5] = ["db", "rp", "id", "lookup", "flush"];
+const PARAMETERS: [&str; 7] = ["db", "rp", "id", "lookup", "flush", "measurement", "time"];
 
 /// # Errors
 /// When the request is invalid, or the node cannot run the step now.
@@ -36,7 +36,10 @@ pub async fn handle(
     check_names(parameters)?;
     let changer = SchemaChanger::new(engine.clone(), cluster.cloned());
     if request.method == Method::GET {
-        return describe(engine, &changer, parameters.required("db")?);
+        return match parameters.get("measurement") {
+            Some(measurement) => describe_group(engine, parameters, measurement),
+            None => describe(engine, &changer, parameters.required("db")?),
+        };
     }
 
     let target = resolve_target(engine, parameters)?;
@@ -89,6 +92,20 @@ fn describe(
         description.obstacle = Some(refusal.to_string());
     }
     Ok(json(StatusCode::OK, &json!(description)))
+}
+
+fn describe_group(
+    engine: &Engine,
+    parameters: &RequestParameters,
+    measurement: &str,
+) -> Result<HttpResponse, HttpError> {
+    let target = resolve_target(engine, parameters)?;
+    let time = parameters.required("time")?.parse().map_err(|_| {
+        HttpError::Parameter("invalid time: give it in nanoseconds since 1970".to_string())
+    })?;
+
+    let group = tokio::task::block_in_place(|| engine.describe_group(&target, measurement, time));
+    Ok(json(StatusCode::OK, &json!(group.map_err(storage_error)?)))
 }
 
 fn resolve_target(

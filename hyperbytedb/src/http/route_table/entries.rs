@@ -606,6 +606,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         `expired`. If some were made already, it lists those as `unchanged`. After status 413, send the step in halves.\n\n\
         | Parameter | Meaning |\n\
         |---|---|\n\
+        | `measurement`, `time` | `GET` returns the types of this measurement's `fields` in `rp`, in the shard group of this time in nanoseconds. A step does not check types. |\n\
         | `id` | Refuses the step unless the retention policy still has this id of its description. |\n\
         | `lookup=true` | Changes nothing, and returns the present `contents` of the listed values. |\n\
         | `flush=true` | Flushes first, so that an S3 mirror has the new values of a move before it loses the old ones. |",

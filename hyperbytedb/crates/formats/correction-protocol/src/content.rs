@@ -4,7 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::str::FromStr;
 
-use points::{FieldColumn, FieldType, Values};
+use points::{FieldColumn, FieldNumber, FieldType, Values};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// What a field has at one time.
@@ -45,6 +45,17 @@ impl Content {
             Self::Unsigned(_) => FieldType::Unsigned,
             Self::Boolean(_) => FieldType::Boolean,
             Self::String(_) => FieldType::String,
+        }
+    }
+
+    /// `None` for a string or a boolean.
+    #[must_use]
+    pub fn number(&self) -> Option<FieldNumber> {
+        match *self {
+            Self::Float(value) => Some(FieldNumber::Float(value)),
+            Self::Integer(value) => Some(FieldNumber::Integer(value.into())),
+            Self::Unsigned(value) => Some(FieldNumber::Integer(value.into())),
+            Self::Boolean(_) | Self::String(_) => None,
         }
     }
 

@@ -37,6 +37,9 @@ pub struct PolicyDescription {
     /// Earlier points may have expired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expired_before: Option<Time>,
+    /// The length of a shard group. A node of the previous release does not send it.
+    #[serde(default)]
+    pub shard_duration_ns: Option<i64>,
     /// Sorted by measurement.
     pub tables: Vec<TableDescription>,
 }
@@ -55,6 +58,13 @@ pub struct FieldDescription {
     pub types: Vec<String>,
     /// Whether `ALTER FIELD` has given the field its type, so that the node casts its values.
     pub is_declared: bool,
+}
+
+/// One shard group of one table.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct GroupDescription {
+    /// The fields that have values in it, each with the types in which these are read.
+    pub fields: BTreeMap<String, Vec<String>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

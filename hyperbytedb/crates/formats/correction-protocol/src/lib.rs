@@ -11,8 +11,8 @@ mod step;
 
 pub use content::{Content, InvalidContent, Time};
 pub use description::{
-    ContinuousQueryDescription, DatabaseDescription, FieldDescription, PolicyDescription,
-    TableDescription, TombstoneCount,
+    ContinuousQueryDescription, DatabaseDescription, FieldDescription, GroupDescription,
+    PolicyDescription, TableDescription, TombstoneCount,
 };
 pub use points_stream::{PointsLine, SeriesPoints};
 pub use step::{

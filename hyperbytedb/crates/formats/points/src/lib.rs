@@ -1,5 +1,5 @@
 //! Batches of points: the columnar form of a write, line protocol, the WAL encoding, series keys, time spans,
-//! calendar arithmetic, and the quoting of CSV and of input in errors.
+//! shard groups, calendar arithmetic, and the quoting of CSV and of input in errors.
 //!
 //! This crate does no I/O and depends on no other crate of the workspace. No input may make it panic: sizes and counts
 //! are bounded, and the decoders are fuzzed. Line protocol is decoded once, straight into columns, and nothing
@@ -16,6 +16,7 @@ pub mod duration;
 pub mod excerpt;
 pub mod line_protocol;
 pub mod series_key;
+mod shard_group;
 mod split;
 mod time_span;
 pub mod utf8;
@@ -25,4 +26,5 @@ pub use batch::{Batch, FieldColumn, FieldType, Strings, Table, TagSet, Values};
 pub use codec::CodecError;
 pub use line_protocol::{DecodeOptions, DecodeResult, LineError, LineErrorKind, Precision, decode};
 pub use series_key::series_key;
+pub use shard_group::{FieldNumber, adopted_type, shard_group};
 pub use time_span::TimeSpan;

@@ -110,6 +110,6 @@ fn describe_backfill(backfill: &Backfill) -> BackfillStatus {
     BackfillStatus {
         outcome,
         done_ns: progress.done_ns,
-        error: backfills::error(backfill).map(str::to_string),
+        error: backfills::error(backfill),
     }
 }

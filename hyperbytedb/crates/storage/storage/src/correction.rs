@@ -26,7 +26,7 @@ use std::time::Instant;
 use correction_protocol::{LookupReport, Step, StepAction, StepReport, TombstoneCount};
 use points::Batch;
 
-pub(crate) use self::description::{describe_database, policy_id};
+pub(crate) use self::description::{describe_database, describe_group, policy_id};
 use self::lookup::{ColumnChoice, StepLookup};
 use self::verdict::{Verdict, is_made, judge};
 use crate::catalog::change::SchemaChange;

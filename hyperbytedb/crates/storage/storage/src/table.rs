@@ -27,6 +27,7 @@ mod accessors;
 pub mod column_list;
 pub mod columns;
 pub(crate) mod early_purge;
+mod nearest_type;
 pub mod overlaps;
 pub mod read_types;
 pub mod removals;

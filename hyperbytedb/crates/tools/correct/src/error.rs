@@ -182,6 +182,16 @@ pub enum PointError {
         field: String,
         field_type: FieldType,
     },
+    #[error(
+        "the field {field} would have the type {field_type} in the shard group of the new value {value}, which that type cannot \
+         represent; exclude such points with WHERE, or {remedy}"
+    )]
+    OtherTypeInGroup {
+        value: String,
+        field: String,
+        field_type: FieldType,
+        remedy: String,
+    },
     #[error("a tag or a measurement needs a string in single quotes, and not {0}")]
     NoString(String),
     #[error("its measurement has no key {0}; write {0}::field or {0}::tag for a new key")]

@@ -9,7 +9,7 @@ use client::body_limit::{BodyLimit, TOO_LARGE};
 use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
 use client::retry::{RepeatableRequest, Repetition, WholeResponse};
 use correction_protocol::{
-    DatabaseDescription, PointsLine, Series, SeriesPoints, Step, StepReport,
+    DatabaseDescription, GroupDescription, PointsLine, Series, SeriesPoints, Step, StepReport,
 };
 use hyper::Method;
 use influxql::{TIME_MAX, TIME_MIN, quote_ident};
@@ -56,6 +56,20 @@ impl Node {
         })
     }
 
+    /// Another connection to the same database.
+    pub fn reconnect(&self) -> Result<Self> {
+        Self::new(self.session.connection(), &self.database)
+    }
+
+    pub fn database(&self) -> &str {
+        &self.database
+    }
+
+    /// The error for a node that lacks something which the command needs.
+    pub fn outdated_error(&self) -> CorrectError {
+        CorrectError::OldNode(self.session.connection().redacted_url())
+    }
+
     pub fn describe(&mut self) -> Result<DatabaseDescription> {
         let path = format!("/api/v1/correct?db={}", encode_parameter(&self.database));
         let response = self.session.fetch(&request(Method::GET, &path))?;
@@ -73,7 +87,24 @@ impl Node {
                 database: quote_ident(&self.database),
             });
         }
-        Err(CorrectError::OldNode(url))
+        Err(self.outdated_error())
+    }
+
+    /// The types of a measurement's fields in the shard group of a time.
+    pub fn describe_group(
+        &mut self,
+        policy: &str,
+        measurement: &str,
+        time: i64,
+    ) -> Result<GroupDescription> {
+        let path = format!(
+            "/api/v1/correct?db={}&rp={}&measurement={}&time={time}",
+            encode_parameter(&self.database),
+            encode_parameter(policy),
+            encode_parameter(measurement)
+        );
+        let response = self.session.fetch(&request(Method::GET, &path))?;
+        Ok(self.read_json(response, "the description of a shard group")?)
     }
 
     /// Runs a step, after a flush if `flushes` is true. Returns `None` if the node wants smaller steps.

@@ -1,6 +1,7 @@
 //! Reads the points that a statement selects, and turns them into batches. Nothing here changes the node.
 
 mod edit;
+mod group_types;
 mod moves;
 mod packer;
 mod ranges;
@@ -11,6 +12,7 @@ mod tombstones;
 use client::progress::PointProgress;
 
 use self::edit::PointEdit;
+use self::group_types::GroupTypes;
 use self::moves::Moves;
 use self::packer::Packer;
 pub use self::ranges::{NumberRange, Ranges};
@@ -42,6 +44,7 @@ pub fn plan(
             id: rules.policy.id.clone(),
         };
         let mut packer = Packer::new(policy, &mut summary, &mut *on_batch);
+        let mut types = GroupTypes::new(rules.policy, node.reconnect()?);
 
         // The changes of a move are known only when all its sources and targets have been read.
         let moves_points = rules.tables.iter().any(TableRule::moves_points);
@@ -52,13 +55,14 @@ pub fn plan(
                 &rules.policy.name,
                 table,
                 moves.as_mut(),
+                &mut types,
                 &mut packer,
                 &progress,
             )?;
         }
         if let Some(mut moves) = moves {
             moves.read_targets(node, &progress)?;
-            moves.resolve(&mut packer, &progress)?;
+            moves.resolve(&mut types, &mut packer, &progress)?;
         }
         packer.finish_batch()?;
     }
@@ -70,6 +74,7 @@ fn read_table<'a>(
     policy: &str,
     table: &'a TableRule,
     mut moves: Option<&mut Moves<'a>>,
+    types: &mut GroupTypes<'_>,
     packer: &mut Packer<'_>,
     progress: &PointProgress,
 ) -> Result<()> {
@@ -97,7 +102,8 @@ fn read_table<'a>(
                 (Verdict::Corrected(corrected), Some(moves)) => {
                     moves.add(&rule, &point, &corrected)?;
                 }
-                (Verdict::Corrected(corrected), None) => {
+                (Verdict::Corrected(mut corrected), None) => {
+                    types.adopt(&rule, &point, &mut corrected)?;
                     packer.add(&[PointEdit::for_selected(&rule, point, corrected)])?;
                 }
             }

@@ -259,7 +259,7 @@ fn field_note(
             && !field.types.contains(&field_type.to_string())
     })?;
     Some(format!(
-        "The field {name} gets {new_type} values beside its {} ones, and a query may not show them all. ALTER FIELD \
+        "The field {name} gets {new_type} values, but has {} ones at other times, and a query may not show them all. ALTER FIELD \
          gives all values the same type.",
         field.types.join(" and ")
     ))

@@ -21,7 +21,7 @@ use influxql::{CorrectionStatement, quote_ident};
 use regex::Regex;
 
 pub use self::absent_tags::measurements_without_tag;
-pub use self::assignment::OnConflict;
+pub use self::assignment::{OnConflict, convert_content};
 pub use self::condition::{TagFilter, compile_regex};
 pub use self::rule::{Corrected, SeriesRule, TableRule, Verdict};
 use self::schema::Schema;

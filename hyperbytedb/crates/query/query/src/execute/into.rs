@@ -5,15 +5,17 @@
 //! If types differ, such a statement is therefore planned separately for each measurement. A copy of raw points is
 //! further split into periods within which the measurement's field types do not change.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use influxql::ast::{self, DataType, Fill, Measurement, MeasurementName, SelectStatement};
+use influxql::ast::{self, DataType, Expr, Fill, Measurement, MeasurementName, SelectStatement};
+use influxql::column_names;
 use storage::{FieldSelection, FloatFields};
 
 use super::run_plan;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::output::SelectOutput;
+use crate::plan::followed::increase_argument;
 use crate::plan::{PlanSource, SelectPlan, plan, plan_within, sources};
 use crate::scan::{FieldType, ScanReader, TimeSpan};
 use crate::schema::SchemaView;
@@ -34,6 +36,8 @@ pub struct SelectIntoPart<'a> {
     /// True if this continues the measurement of the previous part with other types. A batch with both would widen the
     /// integers of the earlier part.
     pub changes_types: bool,
+    /// The columns that depend on an `increase()` whose type the statement leaves open.
+    pub totals: BTreeSet<String>,
 }
 
 /// Executes a `SELECT … INTO` and passes its rows to `visit`, which writes them. `target_group_ns` is the shard duration
@@ -51,6 +55,7 @@ pub fn execute_into(
 ) -> Result<(), QueryError> {
     let (combined_plan, reader) = plan_with_snapshot(statement, schema, reader, context)?;
     let reader = &reader;
+    let totals = uncast_totals(statement, &combined_plan);
 
     let target_name = statement.target.as_ref().map(|target| &target.name);
     let keeps_names = target_name == Some(&MeasurementName::BackReference);
@@ -65,6 +70,7 @@ pub fn execute_into(
                 _ => FloatFields::new(),
             },
             changes_types: false,
+            totals,
         });
     }
 
@@ -113,10 +119,41 @@ pub fn execute_into(
                 widens_integers: !combined_plan.is_raw(),
                 float_fields: floats.clone(),
                 changes_types: index > 0,
+                totals: totals.clone(),
             })?;
         }
     }
     Ok(())
+}
+
+/// Finds [`SelectIntoPart::totals`]. Only the plan has the columns of wildcards, and only the statement tells which casts
+/// its author has written.
+fn uncast_totals(statement: &SelectStatement, select: &SelectPlan) -> BTreeSet<String> {
+    let is_total = |expr: &Expr| expr.any(|part| increase_argument(part).is_some());
+    let mut totals: BTreeSet<String> = select
+        .columns
+        .iter()
+        .zip(&select.fields)
+        .filter(|(_, item)| is_total(&item.expr))
+        .map(|(name, _)| name.clone())
+        .collect();
+    if totals.is_empty() {
+        return totals;
+    }
+
+    let has_cast = |argument: &Expr| matches!(argument, Expr::VarRef { cast: Some(cast), .. } if *cast != DataType::AnyField);
+    let is_uncast = |expr: &Expr| increase_argument(expr).is_some_and(|field| !has_cast(field));
+    let is_time = |expr: &Expr| matches!(expr, Expr::VarRef { name, .. } if name == "time");
+    let fields = statement
+        .fields
+        .iter()
+        .filter(|field| !is_time(&field.expr));
+    for (name, field) in column_names(statement).iter().skip(1).zip(fields) {
+        if !field.expr.any(is_uncast) {
+            totals.remove(name);
+        }
+    }
+    totals
 }
 
 /// The results of a statement that are floats in its time range or later, for the target `measurement`. `select` is its

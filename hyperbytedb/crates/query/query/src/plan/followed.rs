@@ -70,7 +70,7 @@ impl SelectPlan {
 }
 
 /// The field, wildcard or pattern in a call of `increase()`.
-fn increase_argument(expr: &Expr) -> Option<&Expr> {
+pub(crate) fn increase_argument(expr: &Expr) -> Option<&Expr> {
     match expr {
         Expr::Call { name, args } if name == "increase" => args.first(),
         _ => None,

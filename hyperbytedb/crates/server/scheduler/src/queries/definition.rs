@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use influxql::ast::{
-    BinaryOp, DataType, Expr, Measurement, MeasurementName, SelectStatement, Source, Statement,
+    BinaryOp, Expr, Measurement, MeasurementName, SelectStatement, Source, Statement,
 };
 use influxql::{ensure_stack, parse_statement, split_condition};
 use query::error::QueryError;
@@ -54,9 +54,6 @@ impl QueryDefinition {
         }
         let mut select = *create.select;
         select.pin_offsets(created_ns);
-        for field in &mut select.fields {
-            read_meters_as_floats(&mut field.expr);
-        }
 
         let lookbacks = select
             .fields
@@ -166,25 +163,6 @@ fn measurements(select: &SelectStatement) -> Vec<&Measurement> {
         }
     }
     measurements
-}
-
-/// Casts the field of each `increase` to float, unless it has a cast. The result would otherwise change its type on the
-/// day on which a meter's last float expires, and the target would refuse the totals for the rest of its shard group.
-fn read_meters_as_floats(expr: &mut Expr) {
-    ensure_stack(|| match expr {
-        Expr::Call { name, args } => match &mut args[..] {
-            [Expr::VarRef { cast, .. }, ..] if name == "increase" => {
-                cast.get_or_insert(DataType::Float);
-            }
-            args => args.iter_mut().for_each(read_meters_as_floats),
-        },
-        Expr::Binary { lhs, rhs, .. } => {
-            read_meters_as_floats(lhs);
-            read_meters_as_floats(rhs);
-        }
-        Expr::Paren(inner) => read_meters_as_floats(inner),
-        _ => {}
-    });
 }
 
 /// The number of preceding intervals that an expression reads.

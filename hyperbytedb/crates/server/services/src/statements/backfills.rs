@@ -201,7 +201,7 @@ pub fn show(engine: &Engine, identity: &Identity) -> Vec<SeriesChunk> {
                 time(progress.times.map(|_| progress.done_ns)),
                 count_cell(percent(backfill)),
                 count_cell(progress.points),
-                error(backfill).map_or(Value::Null, text_cell),
+                error(backfill).as_deref().map_or(Value::Null, text_cell),
             ]);
         }
         (!rows.is_empty()).then(|| rows.finish())
@@ -224,17 +224,24 @@ pub fn state(backfill: &Backfill) -> &'static str {
 
 /// Why a backfill does not advance, or why points are missing.
 #[must_use]
-pub fn error(backfill: &Backfill) -> Option<&str> {
+pub fn error(backfill: &Backfill) -> Option<String> {
     let progress = &backfill.progress;
     let rejection = progress.rejection.as_deref().map(without_dropped_count);
-    progress.error.as_deref().or(rejection)
+    progress.error.clone().or(rejection)
 }
 
 /// A backfill keeps only the message of the first step that lost points, whose count would pass for that of all steps.
-fn without_dropped_count(message: &str) -> &str {
-    match message.rsplit_once(" dropped=") {
-        Some((reason, count)) if count.parse::<u64>().is_ok() => reason,
-        _ => message,
+/// Advice may follow the count.
+fn without_dropped_count(message: &str) -> String {
+    let Some((reason, rest)) = message.rsplit_once(" dropped=") else {
+        return message.to_string();
+    };
+
+    let (count, advice) = rest.split_at(rest.find(';').unwrap_or(rest.len()));
+    if count.parse::<u64>().is_ok() {
+        format!("{reason}{advice}")
+    } else {
+        message.to_string()
     }
 }
 

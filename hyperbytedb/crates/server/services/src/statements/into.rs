@@ -1,9 +1,9 @@
 //! `SELECT … INTO`: writes the rows of a result as points.
 
-mod integer_totals;
 mod namesakes;
 mod pending;
 mod rows;
+mod type_advice;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -21,9 +21,9 @@ use query::slices::{SliceLimit, Sliceable};
 use subscriber::ScheduledResult;
 use tokio::runtime::Handle;
 
-use self::integer_totals::advice_on_fractions;
 use self::pending::PendingPoints;
 use self::rows::ResultPoints;
+use self::type_advice::advice_on_types;
 use super::service::QueryService;
 use crate::write::{WriteDestination, WriteError};
 
@@ -71,7 +71,7 @@ pub struct IntoWriter<'a> {
     written: usize,
     /// The first error that rejected points. It also counts the points that later batches have lost in the same way.
     rejection: Option<WriteError>,
-    /// What the owner can do about rejected totals.
+    /// What the owner can do about rejected results.
     advice: Option<String>,
 }
 
@@ -111,12 +111,9 @@ impl<'a> IntoWriter<'a> {
             None => &context.database,
         };
 
-        let stores_totals = self.permit.is_none() && select.following_feature().is_some();
         self.destination.get_or_insert_with(|| {
             let pin = service.engine.with_schema(|schema| schema.pin(database));
             let mut destination = WriteDestination::pinned(pin, target.retention_policy.clone());
-            // Totals are floats, but a client may have stored the earlier ones of their shard group as integers.
-            destination.options.narrow_whole_floats = stores_totals;
             if self.permit.is_none() {
                 destination.scheduled = Some(ScheduledResult::ContinuousQuery);
             }
@@ -190,6 +187,8 @@ impl<'a> IntoWriter<'a> {
             if self.permit.is_none() {
                 Arc::make_mut(options.expected_floats.get_or_insert_default())
                     .extend(part.float_fields.clone());
+                Arc::make_mut(options.own_totals.get_or_insert_default())
+                    .extend(part.totals.iter().cloned());
             }
         }
         Ok(())
@@ -220,10 +219,10 @@ impl<'a> IntoWriter<'a> {
 
     fn add_rejection(&mut self, rejection: WriteError) {
         if let Some(destination) = &self.destination
-            && destination.options.narrow_whole_floats
+            && self.permit.is_none()
             && self.advice.is_none()
         {
-            self.advice = advice_on_fractions(&rejection, &destination.database);
+            self.advice = advice_on_types(&rejection, &destination.database);
         }
 
         match (&mut self.rejection, rejection) {

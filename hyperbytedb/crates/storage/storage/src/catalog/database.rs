@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use points::TimeSpan;
 use points::calendar::{DAY_NS, HOUR_NS};
+pub use points::shard_group;
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::bucket::BucketLabel;
@@ -95,27 +96,6 @@ pub fn shard_duration_for(duration_ns: i64) -> i64 {
         d if d <= 180 * DAY_NS => DAY_NS,
         _ => 7 * DAY_NS,
     }
-}
-
-/// Returns the inclusive time range of the shard group that contains `time`. Groups are `duration` nanoseconds long. As
-/// in InfluxDB, they are aligned to Go's zero time, the start of year 1, which was a Monday.
-#[must_use]
-pub fn shard_group(time: i64, duration: i64) -> TimeSpan {
-    const DAYS_TO_1970: i128 = 719_162;
-    // This Monday is a whole number of weeks after Go's zero time. Most durations divide a week evenly, so they can be
-    // aligned to it, which is much faster than the 128-bit arithmetic below.
-    const MONDAY_NS: i64 = -3 * DAY_NS;
-    let duration = duration.max(1);
-    let offset = match 7 * DAY_NS % duration {
-        0 => time.saturating_sub(MONDAY_NS).rem_euclid(duration),
-        _ => {
-            let since_year_one = i128::from(time) + DAYS_TO_1970 * i128::from(DAY_NS);
-            // The remainder is less than the duration.
-            since_year_one.rem_euclid(i128::from(duration)) as i64
-        }
-    };
-    let start = time.saturating_sub(offset);
-    TimeSpan::new(start, start.saturating_add(duration - 1))
 }
 
 /// InfluxDB's normalisation of a shard duration: at least an hour, and derived from the policy's duration if

@@ -3,15 +3,18 @@
 use std::collections::BTreeMap;
 
 use correction_protocol::{
-    ContinuousQueryDescription, DatabaseDescription, FieldDescription, PolicyDescription,
-    TableDescription, Time,
+    ContinuousQueryDescription, DatabaseDescription, FieldDescription, GroupDescription,
+    PolicyDescription, TableDescription, Time,
 };
 
-use super::spare_tombstones;
-use crate::catalog::database::{Database, Policy};
+use super::{StepTarget, spare_tombstones};
+use crate::catalog::database::{Database, Policy, shard_group};
+use crate::catalog::record::PolicyName;
 use crate::error::{CorrectionError, Result};
+use crate::file_records::read_with_exact_spans;
 use crate::state::EngineState;
 use crate::table::Table;
+use crate::table::columns::FieldSelection;
 use crate::table::schema::Schema;
 
 pub(crate) fn policy_id(database: &Database, policy: &Policy) -> String {
@@ -51,6 +54,42 @@ pub(crate) fn describe_database(state: &EngineState, name: &str) -> Result<Datab
     Ok(description)
 }
 
+/// Describes the shard group of a time.
+pub(crate) fn describe_group(
+    state: &EngineState,
+    target: &StepTarget,
+    measurement: &str,
+    time: i64,
+) -> Result<GroupDescription> {
+    let schema = state.schema.read();
+    let database = schema.database(&target.database.name)?;
+    let group = shard_group(
+        time,
+        database.policy(Some(&target.policy))?.shard_duration_ns,
+    );
+    let policy = PolicyName {
+        database: &database.name,
+        policy: &target.policy,
+    };
+    let Some(table) = schema.find_table(policy, measurement).cloned() else {
+        return Ok(GroupDescription::default());
+    };
+    drop(schema);
+
+    let inner = read_with_exact_spans(state, &table, &[group])?;
+    let fields = inner
+        .types_in(group, FieldSelection::All)
+        .into_iter()
+        .map(|(name, types)| {
+            (
+                name.to_string(),
+                types.iter().map(ToString::to_string).collect(),
+            )
+        })
+        .collect();
+    Ok(GroupDescription { fields })
+}
+
 fn old_names(database: &Database, now_ns: i64) -> BTreeMap<String, String> {
     let names = &database.measurement_names;
     names
@@ -82,6 +121,7 @@ fn describe_policy(
             bucket.database.name == database.name && bucket.policy.name == policy.name
         }),
         expired_before: cutoff.max(policy.expired_before_ns).map(Time),
+        shard_duration_ns: Some(policy.shard_duration_ns),
         tables: Vec::new(),
     }
 }

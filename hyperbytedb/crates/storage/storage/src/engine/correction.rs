@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use correction_protocol::{DatabaseDescription, LookupReport, Step, StepAction};
+use correction_protocol::{DatabaseDescription, GroupDescription, LookupReport, Step, StepAction};
 
 use crate::correction::{self, PlannedStep, ReservedStep, StepTables, StepTarget};
 use crate::engine::{Engine, Reservation};
@@ -16,6 +16,19 @@ impl Engine {
     /// When there is no such database.
     pub fn describe_for_correction(&self, database: &str) -> Result<DatabaseDescription> {
         correction::describe_database(&self.state, database)
+    }
+
+    /// The types of a measurement's fields in the shard group of a time.
+    ///
+    /// # Errors
+    /// When the target is gone, or only a file can tell a type and cannot be read.
+    pub fn describe_group(
+        &self,
+        target: &StepTarget,
+        measurement: &str,
+        time: i64,
+    ) -> Result<GroupDescription> {
+        correction::describe_group(&self.state, target, measurement, time)
     }
 
     #[must_use]

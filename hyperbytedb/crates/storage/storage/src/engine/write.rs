@@ -1,5 +1,6 @@
 //! The engine's methods for writes.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use points::Batch;
@@ -42,8 +43,10 @@ pub struct WriteOptions {
     pub old_names: OldNamePolicy,
     /// Stores integers as floats in float fields, regardless of the configuration.
     pub widen_integers: bool,
-    /// Stores floats without a fraction as integers, in the shard groups that have only integers of the field.
-    pub narrow_whole_floats: bool,
+    /// Set for the results of a continuous query, whose numbers take the type that their field has in their shard group.
+    /// It names the fields that are totals of meters. These begin a shard group as floats, unless they are integers
+    /// both here and in the field's nearest group.
+    pub own_totals: Option<Arc<BTreeSet<String>>>,
     /// The fields that may get floats in other batches of the same write. They count as float fields already, so that
     /// whether an integer is widened does not depend on where a batch ends.
     pub expected_floats: Option<Arc<FloatFields>>,
@@ -137,7 +140,7 @@ impl Engine {
             target.use_reserved_version(reserved)?;
         }
         target.widen_integers |= options.widen_integers;
-        target.narrow_whole_floats = options.narrow_whole_floats;
+        target.own_totals = options.own_totals;
         target.expected_floats = options.expected_floats;
         if options.ignores_write_window {
             target.policy.past_limit_ns = 0;

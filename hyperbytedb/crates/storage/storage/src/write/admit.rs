@@ -289,7 +289,7 @@ fn resolve_type_conflicts(
         let rules = TypeRules {
             shard_duration_ns: target.policy.shard_duration_ns,
             widen_integers: target.widen_integers,
-            narrow_whole_floats: target.narrow_whole_floats,
+            own_totals: target.own_totals.as_deref(),
             expected_floats: target
                 .expected_floats
                 .as_ref()

@@ -118,7 +118,7 @@ impl RowSearch<'_> {
         let rules = TypeRules {
             shard_duration_ns: self.target.policy.shard_duration_ns,
             widen_integers: self.target.widen_integers,
-            narrow_whole_floats: false,
+            own_totals: None,
             expected_floats: None,
         };
         let ambiguous = ambiguous_fields(inner, rules, std::slice::from_ref(points));

@@ -41,8 +41,8 @@ pub(crate) struct WriteTarget {
     measurements: MeasurementNames,
     /// Whether to store integers as floats if the field already has float values.
     pub widen_integers: bool,
-    /// Whether to store floats without a fraction as integers, if their shard group has only integers of the field.
-    pub narrow_whole_floats: bool,
+    /// Set if the node writes its own results. See [`crate::WriteOptions::own_totals`].
+    pub own_totals: Option<Arc<BTreeSet<String>>>,
     /// The fields that get floats in other batches of the same write.
     pub expected_floats: Option<Arc<FloatFields>>,
     /// The version of the rows, if a migration copies them, or if it was reserved.
@@ -203,7 +203,7 @@ impl WriteTarget {
             policy,
             measurements: database.measurement_names.clone(),
             widen_integers: state.config.widen_integers,
-            narrow_whole_floats: false,
+            own_totals: None,
             expected_floats: None,
             earlier_version: None,
             now_ns,

@@ -2,8 +2,8 @@
 //!
 //! **Only values have a type. A point is refused only if its shard group has values of the field, and none of its type.**
 //! So a column without values refuses nothing, a refused point sets no type, and a group with several types takes each
-//! of them. A declared type comes before this rule, and `widen_integers` lets integers pass as floats. The totals of a
-//! continuous query are the other exception: those without a fraction pass as integers.
+//! of them. A declared type comes before this rule, and `widen_integers` lets integers pass as floats. The results of a
+//! continuous query are the other exception: they are converted where [`adopted_type`] allows it.
 //!
 //! Until the first values of a group are visible, a [`TypeClaim`] stands for them. A write whose fields have never had
 //! another type is not checked and claims nothing. If it races with another type, the group has both, as it may after a
@@ -11,12 +11,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use points::{FieldColumn, FieldType, Table as PointTable, TimeSpan, Values};
+use points::{
+    FieldColumn, FieldNumber, FieldType, Table as PointTable, TimeSpan, Values, adopted_type,
+};
 
 use crate::catalog::database::shard_group;
 use crate::state::{ClaimedTypes, TableClaims, TypeClaim};
 use crate::table::TableInner;
-use crate::write::narrow::{can_narrow, narrow};
+use crate::write::to_integers::to_integers;
 use crate::write::validate::{RejectedPoints, TypeConflict, retain_rows, values_type};
 use crate::write::widen::widen;
 
@@ -27,8 +29,8 @@ pub(super) struct TypeRules<'a> {
     pub shard_duration_ns: i64,
     /// Whether to store integers as floats if the field already has float values.
     pub widen_integers: bool,
-    /// Whether to store floats without a fraction as integers, if their shard group has only integers of the field.
-    pub narrow_whole_floats: bool,
+    /// Set if the node writes its own results. See [`crate::WriteOptions::own_totals`].
+    pub own_totals: Option<&'a BTreeSet<String>>,
     /// The fields that get floats in other batches of the same write.
     pub expected_floats: Option<&'a BTreeSet<String>>,
 }
@@ -116,12 +118,12 @@ pub(super) fn ambiguous_fields(
         [id] => inner.read_type(&inner.columns[*id as usize]) != values_type(&field.values),
         _ => inner.declared_type(&field.name) != Some(values_type(&field.values)),
     };
-    let gets_floats_too = |field: &FieldColumn| {
+    let may_become_float = |field: &FieldColumn| {
         is_widening(values_type(&field.values), FieldType::Float)
-            && rules.expects_floats(&field.name)
+            && (rules.expects_floats(&field.name) || rules.is_total(&field.name))
     };
     fields
-        .filter(|field| is_ambiguous(field) || gets_floats_too(field))
+        .filter(|field| is_ambiguous(field) || may_become_float(field))
         .map(|field| field.name.clone())
         .collect()
 }
@@ -212,6 +214,10 @@ impl TypeRules<'_> {
             .is_some_and(|fields| fields.contains(field))
     }
 
+    fn is_total(self, field: &str) -> bool {
+        self.own_totals.is_some_and(|fields| fields.contains(field))
+    }
+
     /// The type in which the value in `row` is stored beside values of the `existing` types, which are sorted. The error is the
     /// type with which it conflicts.
     pub(super) fn stored_type(
@@ -226,11 +232,30 @@ impl TypeRules<'_> {
         match existing.first() {
             None if has_floats && widens_to(FieldType::Float) => Ok(FieldType::Float),
             Some(&first) if widens_to(first) => Ok(first),
-            Some(&first) if self.narrow_whole_floats && can_narrow(values, row, first) => Ok(first),
+            _ if self.own_totals.is_some() => {
+                adopted_type(incoming, FieldNumber::from_row(values, row), existing)
+            }
             Some(&first) if !existing.contains(&incoming) => Err(first),
             _ => Ok(incoming),
         }
     }
+}
+
+/// The type with which the total of a meter begins a shard group, if its field has the type `nearest` in the nearest one.
+///
+/// Floats are the safe choice, because they also take the totals of a meter that later counts fractions. So a total of
+/// floats stays one even if it is whole. But integers stay integers beside earlier ones, which a client may go on writing.
+fn first_total_type(values: &Values, row: usize, nearest: Option<FieldType>) -> FieldType {
+    let own = values_type(values);
+    let preferred = match (own, nearest) {
+        (FieldType::Integer, Some(integers @ (FieldType::Integer | FieldType::Unsigned))) => {
+            integers
+        }
+        _ => FieldType::Float,
+    };
+
+    // The group is empty, so a total that would lose digits can keep its type.
+    adopted_type(own, FieldNumber::from_row(values, row), &[preferred]).unwrap_or(own)
 }
 
 impl TypeCheck<'_> {
@@ -272,7 +297,7 @@ impl TypeCheck<'_> {
             if target == FieldType::Float {
                 widen(table, name, &rows);
             } else {
-                narrow(table, name, target, &rows);
+                to_integers(table, name, target, &rows);
             }
         }
         retain_rows(table, &keep);
@@ -316,14 +341,18 @@ impl TypeCheck<'_> {
         });
 
         let incoming = values_type(values);
-        let stored_type = self
-            .rules
-            .stored_type(values, row, types.existing(), field.has_floats)
-            .map_err(|existing| Conflict {
-                field: index,
-                incoming,
-                existing,
-            })?;
+        let stored_type = if types.existing().is_empty() && self.rules.is_total(&field.name) {
+            let nearest = self.inner.nearest_type(&field.name, group);
+            Ok(first_total_type(values, row, nearest))
+        } else {
+            self.rules
+                .stored_type(values, row, types.existing(), field.has_floats)
+        };
+        let stored_type = stored_type.map_err(|existing| Conflict {
+            field: index,
+            incoming,
+            existing,
+        })?;
 
         // A type that another write has claimed is claimed again, since that write may fail.
         let is_first = types.stored.is_empty() && types.own.replace(stored_type).is_none();

@@ -20,6 +20,7 @@ use correction_protocol::{PolicyDescription, Series, TombstoneCount};
 use points::TimeSpan;
 
 use super::edit::PointEdit;
+use super::group_types::GroupTypes;
 use super::packer::Packer;
 use super::spill::{ListId, Spill};
 use crate::codec::Numbering;
@@ -221,7 +222,12 @@ impl<'a> Moves<'a> {
     }
 
     /// Turns all points into changes.
-    pub fn resolve(mut self, packer: &mut Packer<'_>, progress: &PointProgress) -> Result<()> {
+    pub fn resolve(
+        mut self,
+        types: &mut GroupTypes<'_>,
+        packer: &mut Packer<'_>,
+        progress: &PointProgress,
+    ) -> Result<()> {
         progress.restart("planning", None);
 
         let mut groups: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
@@ -244,7 +250,7 @@ impl<'a> Moves<'a> {
             }
 
             while let Some((&(time, ..), _)) = heads.first_key_value() {
-                let mut edits = self.take_points(&mut heads, time)?;
+                let mut edits = self.take_points(&mut heads, time, types)?;
                 self.move_values(&mut edits, time)?;
                 packer.add(&self.with_positions(edits, time))?;
                 progress.add(1);
@@ -285,7 +291,12 @@ impl<'a> Moves<'a> {
     }
 
     /// The points that end up at one time, as they are before any value arrives in them.
-    fn take_points(&mut self, heads: &mut Heads, time: i64) -> Result<Edits> {
+    fn take_points(
+        &mut self,
+        heads: &mut Heads,
+        time: i64,
+        types: &mut GroupTypes<'_>,
+    ) -> Result<Edits> {
         let mut edits = BTreeMap::new();
         while let Some(head) = heads.first_entry().filter(|head| head.key().0 == time) {
             let ((_, view, member), (list, point)) = head.remove_entry();
@@ -293,7 +304,8 @@ impl<'a> Moves<'a> {
 
             let edit = match (view, &mut self.members[member].selected) {
                 (View::Selected, Some((rule, _))) => match rule.apply(&point) {
-                    Ok(Verdict::Corrected(corrected)) => {
+                    Ok(Verdict::Corrected(mut corrected)) => {
+                        types.adopt(rule, &point, &mut corrected)?;
                         PointEdit::for_selected(rule, point, corrected)
                     }
                     Ok(_) => unreachable!("the same rule has corrected this point before"),

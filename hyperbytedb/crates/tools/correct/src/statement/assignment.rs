@@ -173,3 +173,13 @@ pub fn convert(
             field_type,
         })
 }
+
+/// # Errors
+/// As [`convert`].
+pub fn convert_content(
+    content: &Content,
+    field: &str,
+    field_type: FieldType,
+) -> Result<Content, PointError> {
+    convert(Operand::of(content), field, field_type)
+}

@@ -3,12 +3,9 @@
 use std::cmp::Ordering;
 
 use correction_protocol::Content;
-use points::FieldType;
+use points::{FieldNumber, FieldType};
 
 use crate::error::PointError;
-
-/// Above this, a float skips integers, so that a whole float may be a rounded result.
-const MAX_EXACT_FLOAT: f64 = (1_u64 << 53) as f64;
 
 /// Signed and unsigned integers are one kind, which is wide enough for both.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -103,24 +100,15 @@ impl Number {
 
     /// The same number in a field's type; `None` if that type cannot represent it.
     pub fn to_content(self, field_type: FieldType) -> Option<Content> {
+        let number = match self {
+            Self::Integer(value) => FieldNumber::Integer(value),
+            Self::Float(value) => FieldNumber::Float(value),
+        };
         match field_type {
-            FieldType::Float => {
-                let value = self.to_float();
-                let is_exact = self.compare(Self::Float(value)) == Some(Ordering::Equal);
-                is_exact.then_some(Content::Float(value))
-            }
-            FieldType::Integer => self.to_whole()?.try_into().ok().map(Content::Integer),
-            FieldType::Unsigned => self.to_whole()?.try_into().ok().map(Content::Unsigned),
+            FieldType::Float => number.to_float().map(Content::Float),
+            FieldType::Integer => number.to_integer().map(Content::Integer),
+            FieldType::Unsigned => number.to_integer().map(Content::Unsigned),
             FieldType::String | FieldType::Boolean => None,
-        }
-    }
-
-    fn to_whole(self) -> Option<i128> {
-        match self {
-            Self::Integer(value) => Some(value),
-            Self::Float(value) => {
-                (value.fract() == 0.0 && value.abs() <= MAX_EXACT_FLOAT).then_some(value as i128)
-            }
         }
     }
 }
@@ -133,7 +121,7 @@ mod tests {
 
     #[test]
     fn integer_that_no_float_represents_is_compared_exactly_and_fits_no_float_field() {
-        let nearest = Number::Float(MAX_EXACT_FLOAT);
+        let nearest = Number::Float((1_u64 << 53) as f64);
         assert_eq!(ODD_GIANT.compare(nearest), Some(Ordering::Greater));
         assert_eq!(nearest.compare(ODD_GIANT), Some(Ordering::Less));
         assert_eq!(ODD_GIANT.to_content(FieldType::Float), None);

@@ -8,7 +8,7 @@ use influxql::{CorrectionStatement, quote_ident};
 use points::line_protocol::{FieldValue, write_line};
 use points::{DecodeOptions, FieldType, TagSet, TimeSpan, decode};
 
-use super::assignment::{Assignment, OnConflict, bind_assignments, convert};
+use super::assignment::{Assignment, OnConflict, bind_assignments, convert, convert_content};
 use super::condition::{Condition, TagFilter};
 use super::schema::{FieldTypes, Schema};
 use super::term::{Binder, Key, Operand};
@@ -213,8 +213,8 @@ impl TableRule {
         Ok(())
     }
 
-    /// Returns true if a number that is new in a field is stored as a float. Queries would not show an integer among
-    /// floats. One that no float represents exactly stays an integer, and the preview warns of that.
+    /// Returns true if a number that is new in a field is stored as a float, even in a shard group without that field.
+    /// The sensor that writes the floats would otherwise be refused there.
     fn becomes_float(&self, value: Operand<'_>, types: Option<&FieldTypes>) -> bool {
         types.is_some_and(|types| types.has_only_floats(&self.policy))
             && value.to_content(FieldType::Float).is_some()
@@ -226,9 +226,9 @@ impl TableRule {
         for (name, content) in &mut corrected.fields {
             let types = self.schema.field(&corrected.series.measurement, name);
             if let Some(declared) = types.and_then(|types| types.declared) {
-                *content = convert(Operand::of(content), name, declared)?;
+                *content = convert_content(content, name, declared)?;
             } else if self.becomes_float(Operand::of(content), types) {
-                *content = convert(Operand::of(content), name, FieldType::Float)?;
+                *content = convert_content(content, name, FieldType::Float)?;
             }
         }
         Ok(())
