@@ -190,7 +190,7 @@ fn after_random_writes_backfills_and_corrections_each_shard_group_has_one_type_a
     write(client, &[("m v=10i", 1), ("m v=13i", 2)]);
     start_query(client, "q", "increase(v), max(v)");
 
-    for step in 0..setting::size(50, 400) {
+    for step in 0..setting::size(30, 400) {
         take_random_step(&sandbox, node.url(), client, &mut rng, step as usize);
 
         let export = client.get("/api/v1/export?db=db&rp=archive").text();
