@@ -502,6 +502,7 @@ fn start_scheduler(
         senders: senders.clone(),
         notices: scheduler::NoticeQuota::default(),
         late_points: Arc::default(),
+        write_inboxes: Arc::default(),
     };
     scheduler::start(context, &components.continuous_queries, workers);
     senders

@@ -136,8 +136,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("clickhouse-http", &[]),
     ("subscriber", &["http-common", "points", "storage"]),
     ("services", &[
-        "auth", "change-log", "flux", "flux-reader", "flux-syntax", "http-common", "http-server", "influxql", "mirror", "points",
-        "query", "re2-syntax", "replication", "sql", "storage", "subscriber", "time-zones",
+        "auth", "change-log", "correction-protocol", "flux", "flux-reader", "flux-syntax", "http-common", "http-server", "influxql",
+        "mirror", "points", "query", "re2-syntax", "replication", "sql", "storage", "subscriber", "time-zones",
     ]),
     ("bootstrap", &["auth", "change-log", "config", "influxql", "query", "replication", "services", "storage"]),
     ("migration-node", &["auth", "change-log", "export-formats", "migration-protocol", "points", "replication", "services", "storage"]),

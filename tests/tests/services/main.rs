@@ -11,6 +11,7 @@ mod console;
 mod continuous_queries;
 mod dashboards;
 mod graphite;
+mod late_writes;
 mod listener_losses;
 mod listeners;
 mod metrics;

@@ -317,7 +317,8 @@ section! {
         pub max_concurrent: usize = 2,
         /// Maximum run time of a continuous query or a task. `0s` = no limit.
         pub timeout: DurationSetting = "0s".into(),
-        /// How far back to compute missed intervals and missed runs of tasks, for example after the node was down.
+        /// How far back missed runs are made up, and runs are repeated for late points. A continuous query backfills
+        /// older missed intervals.
         pub catch_up_max: DurationSetting = "1d".into(),
     }
 }

@@ -10,3 +10,5 @@ mod step;
 mod target;
 
 pub use job::BackfillJob;
+pub use step::scheduled_runs;
+pub use target::writable_since;

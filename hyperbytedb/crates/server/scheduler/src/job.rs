@@ -3,7 +3,8 @@
 //! Each planning round calls the methods of [`Job`] in this order:
 //!
 //! 1. `changed_ids`, `load` and `refresh` bring the jobs up to date with the schema.
-//! 2. In a cluster, `missed_since` and `rewind` mark the runs that have missed late points.
+//! 2. `receive` keeps the writes that runs have passed. In a cluster, `missed_since` and `rewind` also mark the runs that
+//!    have missed points of other members.
 //! 3. `pending` reports what each job has left to do. From all reports, the scheduler derives who must wait for whom.
 //!    `coordinate` adds the rules of a kind.
 //! 4. `plan` proposes a run for each job that has none in progress.
@@ -23,6 +24,7 @@ use services::statements::{NotificationSettings, ReadService};
 use storage::{Engine, Schema};
 
 use crate::late_points::{Arrivals, LatePoints};
+use crate::late_writes::{LateWrites, WriteInboxes};
 use crate::order::TableUsage;
 use crate::table::JobTable;
 use crate::tasks::{NoticeQuota, RunningSenders};
@@ -40,7 +42,7 @@ pub struct SchedulerSettings {
     pub max_concurrent: usize,
     /// The longest duration of a run; `None` for no limit.
     pub timeout: Option<Duration>,
-    /// How far back missed runs are caught up. Older ones are skipped.
+    /// How far back missed runs are caught up, and runs are repeated for late points.
     pub catch_up_max: Duration,
 }
 
@@ -59,6 +61,7 @@ pub struct JobContext {
     pub senders: Arc<RunningSenders>,
     pub notices: NoticeQuota,
     pub late_points: Arc<LatePoints>,
+    pub write_inboxes: Arc<WriteInboxes>,
 }
 
 /// The inputs of one planning round, so that all jobs are planned for the same moment.
@@ -144,6 +147,8 @@ pub trait Job: Sized + Send + 'static {
     /// True if a run also waits for the writers that are due at the same time. Cycles must then be broken, and a run is
     /// repeated whenever one of those is.
     const RUNS_AFTER_WRITERS: bool = true;
+    /// False if the kind never repeats a run for late writes.
+    const HAS_REPEATS: bool = true;
     /// A limit on concurrent runs that applies in addition to [`SchedulerSettings::max_concurrent`].
     const MAX_SLOTS: usize = usize::MAX;
     /// An upper bound for [`SchedulerSettings::run_interval`].
@@ -198,6 +203,15 @@ pub trait Job: Sized + Send + 'static {
         attempts: &RunAttempts,
         context: &JobContext,
     ) -> RunVerdict;
+
+    /// Keeps those of the writes that a run has missed. Every run that starts later reads them.
+    fn receive(&mut self, _writes: &LateWrites, _round: &PlanningRound<'_>) {}
+
+    /// Adds the writes for which runs remain to be repeated.
+    fn add_late_writes(&self, _all: &mut LateWrites) {}
+
+    /// Has this node keep the expired points that runs have yet to read. Called on every member, since any may take over.
+    fn keep_sources(_jobs: &JobTable<Self>, _engine: &Engine) {}
 
     /// The earliest write time among the arrivals that a run may have missed.
     fn missed_since(&self, _arrivals: &Arrivals, _engine: &Engine) -> Option<i64> {

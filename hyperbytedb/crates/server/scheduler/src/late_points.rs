@@ -2,8 +2,8 @@
 //!
 //! A run never waits long for a silent member, or one dead node would stop all roll-ups. Instead, when points arrive
 //! that were written before a run was due, the job is moved back in memory, and catches up from there as after downtime.
-//! Results thus become what they would be had every point been written to this node. Points that a client itself writes
-//! late are still left out, as in InfluxDB. What a repeated run writes is late in turn for the runs that read it.
+//! Results thus become what they would be had every point been written to this node. The points that a client itself
+//! writes late are the job of `late_writes`. What a repeated run writes is late in turn for the runs that read it.
 //!
 //! A new leader cannot tell which points its predecessor had. The leader therefore publishes the time up to which runs
 //! are *settled*: all earlier writes have been replicated, and no run that missed them remains to be repeated. A node
@@ -30,27 +30,6 @@ pub fn merge(into: &mut Arrivals, arrivals: &Arrivals) {
         let merged = into.entry(table.clone()).or_insert(*arrival);
         merged.written_ns = merged.written_ns.min(arrival.written_ns);
         merged.times = merged.times.hull(arrival.times);
-    }
-}
-
-/// The runs that were due after `after_ns` may have missed these points; any points for `None`.
-pub struct RunsToRepeat {
-    pub after_ns: i64,
-    pub arrivals: Option<Arrivals>,
-}
-
-impl RunsToRepeat {
-    /// Merges these runs into `runs`, so that it covers both.
-    pub fn add_to(self, runs: &mut Option<Self>) {
-        let Some(runs) = runs else {
-            *runs = Some(self);
-            return;
-        };
-        runs.after_ns = runs.after_ns.min(self.after_ns);
-        match (&mut runs.arrivals, &self.arrivals) {
-            (Some(all), Some(arrivals)) => merge(all, arrivals),
-            (all, _) => *all = None,
-        }
     }
 }
 
@@ -184,6 +163,7 @@ pub fn schedule_repeats<J: Job>(
         .entries
         .iter()
         .filter_map(|entry| entry.job.repeat_from_ns());
+    let unsettled = unsettled.chain(round.context.write_inboxes.earliest_ns());
     let until_ns = (!jobs.entries.is_empty()).then(|| unsettled.fold(replicated_ns, i64::min));
     let next_settled_ns = match late_points.set_settled_time(J::NAME, until_ns) {
         // Nothing is known about earlier runs, which may be those of an earlier release.

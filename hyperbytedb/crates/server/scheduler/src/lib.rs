@@ -12,12 +12,13 @@
 //! - `worker` starts and ends their runs while this node is the leader.
 //! - `order` finds the jobs that wait for others, with the help of `pattern`.
 //! - `turns` shares the slots among the jobs that are due.
-//! - `late_points` finds the runs that have missed points of other nodes.
+//! - `late_points` finds the runs that have missed points of other nodes, and `late_writes` those behind which a client has written.
 //! - `queries`, `backfill` and `tasks` are the three kinds.
 
 mod backfill;
 mod job;
 mod late_points;
+mod late_writes;
 mod order;
 mod pattern;
 mod queries;

@@ -2,7 +2,8 @@
 //!
 //! - `schedule` decides when a query runs and over which time range, and `plan` which run comes next.
 //! - `join` decides whether runs may share a statement, `batches` builds the statements, and `runner` executes them.
-//! - `sources` inspects the tables that a query reads, and `missed` finds their late points.
+//! - `sources` inspects the tables that a query reads, and `missed` finds the points that other members deliver late.
+//! - `repeats` finds the intervals behind which a client has written, and `outage` fills those that were left out.
 //! - `list` reports the state of all queries.
 //!
 //! The only stored progress of a query is the *checkpoint* of its last run, from which the next run follows. To repeat
@@ -15,7 +16,9 @@ mod id;
 pub mod join;
 mod list;
 mod missed;
+mod outage;
 mod plan;
+mod repeats;
 pub mod runner;
 pub mod schedule;
 pub mod sources;
@@ -33,10 +36,12 @@ use self::definition::QueryDefinition;
 pub use self::id::ContinuousQueryId;
 pub use self::list::ContinuousQueryList;
 use self::plan::{PlannedRun, RunCandidate};
+use self::repeats::{Repeat, RepeatRun};
 use self::runner::{RunFailure, RunOutput, classify_error};
-use self::sources::{SourceRetention, SourceTables};
+use self::sources::{SourceRetention, SourceTables, find_policy, result_times};
 use crate::job::{Job, JobContext, PendingWork, PlanningRound, RunAttempts, RunVerdict};
 use crate::late_points::Arrivals;
+use crate::late_writes::{Gathering, JobKey, LateWrites};
 use crate::order::TableUsage;
 use crate::table::JobTable;
 
@@ -50,8 +55,14 @@ pub struct QueryJob {
     last_success: Option<CompletedRun>,
     /// The error of the last run, if it failed.
     error: Option<String>,
-    /// The time range that was skipped because it was too old.
+    /// The time range that was skipped because its points have expired.
     skipped: Option<Range<i64>>,
+    /// The time range that was skipped because it was too old, until its backfill has begun.
+    unfilled: Option<Range<i64>>,
+    /// The checkpoint of the scheduled run in progress.
+    started: Option<i64>,
+    gathering: Gathering,
+    repeat: Option<Repeat>,
     /// The earliest write time of the late points that a run may have missed. It becomes `rewound_to` once no run is in
     /// progress.
     missed_since: Option<i64>,
@@ -59,9 +70,15 @@ pub struct QueryJob {
     rewound_to: Option<i64>,
 }
 
+/// A run that may start.
+pub enum QueryRun {
+    Scheduled(PlannedRun),
+    Repeat(RepeatRun),
+}
+
 /// How a run has ended.
 pub struct QueryOutcome {
-    run: PlannedRun,
+    run: QueryRun,
     output: Result<RunOutput, RunFailure>,
     duration: Duration,
 }
@@ -93,26 +110,113 @@ impl QueryJob {
             failures,
             source_duration_ns: retention.duration_ns,
             retained_since: retention.retained_since,
+            kept_since: retention.kept_since,
             expired_before: retention.expired_before,
         }
     }
 
-    /// Records a run that will not be retried, and reports any time range that it skipped.
+    /// The intervals whose final run has started, and was due within `catch_up_ns` before `now_ns`.
+    fn repeatable(&self, now_ns: i64, catch_up_ns: i64, engine: &Engine) -> Range<i64> {
+        let schedule = &self.definition.schedule;
+        let oldest = self.id.created_ns().max(now_ns.saturating_sub(catch_up_ns));
+        // The checkpoint lies in the future if the clock was set back.
+        let checkpoint = self.recorded_run(engine).max(self.started);
+        let newest = checkpoint.map_or(oldest, |time| time.min(engine.now_ns()));
+        schedule.interval_start(oldest)..schedule.interval_start(newest)
+    }
+
+    /// The next run for late writes, if one is due.
+    fn plan_repeat(&mut self, round: &PlanningRound<'_>) -> Option<RepeatRun> {
+        let engine = &round.context.engine;
+        let period_ns = self.definition.schedule.run_period().mean_nanos();
+        if self.repeat.is_none() {
+            let (writes, first_ns) = self.gathering.begin_repeat(period_ns, round.now_ns)?;
+            let from = self.repeatable(first_ns, round.catch_up_ns, engine).start;
+            self.repeat = Some(Repeat { writes, from });
+        }
+
+        let finished = self.repeatable(round.now_ns, round.catch_up_ns, engine);
+        let run = (self.repeat.as_ref()?).next_run(&self.definition, finished.end, engine);
+        if run.is_none() {
+            self.repeat = None;
+            self.gathering.end_repeat();
+        }
+        run
+    }
+
+    /// Records the end of a run for late writes. Its retry is gathered again, so that it holds up no regular run.
+    fn complete_repeat(&mut self, run: &RepeatRun, is_retried: bool, context: &JobContext) {
+        let Some(mut repeat) = self.repeat.take() else {
+            return;
+        };
+        if is_retried {
+            self.gathering.end_repeat();
+            return self.gathering.add(&repeat.writes, context.engine.now_ns());
+        }
+
+        let results = result_times(&self.definition, &run.ranges, &context.engine);
+        let results = repeat.writes.passed_on(JobKey::new(&self.id), results);
+        context.write_inboxes.report(&results, None);
+        repeat.from = run.end();
+        self.repeat = Some(repeat);
+    }
+
+    /// Reports the skipped intervals whose points have expired, and backfills the others.
+    fn handle_skipped(&mut self, skipped: Range<i64>, context: &JobContext) {
+        let schedule = &self.definition.schedule;
+        let retention = SourceRetention::new(&self.definition, &context.engine);
+        // While runs are repeated for another member's points, the earlier intervals have their results.
+        let recorded = self.recorded_run(&context.engine);
+        let start = recorded.map_or(skipped.start, |time| schedule.interval_start(time));
+        let start = start.clamp(skipped.start, skipped.end);
+        let readable_from = schedule.first_complete_from(retention.retained_since);
+        let readable_from = readable_from.clamp(start, skipped.end);
+
+        if readable_from < skipped.end {
+            let earlier = self.unfilled.take();
+            self.unfilled = Some(earlier.map_or(readable_from, |times| times.start)..skipped.end);
+            self.fill_outage(context);
+        }
+
+        let expired = start..readable_from;
+        if !expired.is_empty() {
+            let intervals = self.definition.interval_count(&expired);
+            context.statistics.continuous_skipped.add(intervals);
+            tracing::warn!(
+                database = self.id.database,
+                query = self.id.query.name,
+                intervals,
+                "continuous query skipped intervals whose points have expired; GET /api/v1/continuous_queries lists \
+                 their times"
+            );
+            self.skipped = Some(expired);
+        }
+    }
+
+    fn fill_outage(&mut self, context: &JobContext) {
+        self.unfilled
+            .take_if(|times| outage::start_backfill(&self.id, times, context));
+    }
+
+    /// Records a scheduled run that will not be retried.
     fn complete(&mut self, run: &PlannedRun, context: &JobContext) {
+        if let Some(skipped) = run.skipped.clone() {
+            self.handle_skipped(skipped, context);
+        }
+
         let engine = &context.engine;
         let database = &self.id.database;
         let name = &self.id.query.name;
-        if let Some(skipped) = run.skipped.clone() {
-            let intervals = self.definition.interval_count(&skipped);
-            context.statistics.continuous_skipped.add(intervals);
-            tracing::warn!(
-                database,
-                query = name,
-                intervals,
-                "continuous query skipped intervals that are too old; GET /api/v1/continuous_queries lists the \
-                 statement that computes them"
-            );
-            self.skipped = Some(skipped);
+        if let Some(times) = &run.times
+            && self.rewound_to.is_none()
+        {
+            // The queries that read these results wait for them, but a task may have run already.
+            let previous = self.recorded_run(engine).unwrap_or(times.start);
+            let start = self.definition.schedule.interval_start(previous);
+            let new_intervals = start.max(times.start)..times.end;
+            let results = result_times(&self.definition, &[new_intervals], engine);
+            let results = LateWrites::default().passed_on(JobKey::new(&self.id), results);
+            context.write_inboxes.report(&results, Some(Self::NAME));
         }
         if let Some(times) = &run.times
             && self.rewound_to.is_some()
@@ -140,7 +244,7 @@ impl QueryJob {
 
 impl Job for QueryJob {
     type Id = ContinuousQueryId;
-    type Run = PlannedRun;
+    type Run = QueryRun;
     type Outcome = QueryOutcome;
 
     const NAME: &'static str = "continuous_queries";
@@ -171,6 +275,10 @@ impl Job for QueryJob {
             last_success: None,
             error: None,
             skipped: None,
+            unfilled: None,
+            started: None,
+            gathering: Gathering::default(),
+            repeat: None,
             missed_since: None,
             rewound_to: None,
         })
@@ -200,43 +308,65 @@ impl Job for QueryJob {
         attempts: &RunAttempts,
         wait_from_ns: Option<i64>,
         round: &PlanningRound<'_>,
-    ) -> Option<PlannedRun> {
+    ) -> Option<QueryRun> {
         let candidate = self.candidate.take()?;
+        self.fill_outage(round.context);
         if attempts.is_backing_off() {
             return None;
         }
-        let run = candidate.plan(wait_from_ns, round.now_ns, round.catch_up_ns)?;
-        if run.times.is_none() {
-            self.complete(&run, round.context);
-            return None;
+
+        // A repeat begins first, or a query that is always due would have none. Its further runs give way.
+        if self.repeat.is_none()
+            && let Some(run) = self.plan_repeat(round)
+        {
+            return Some(QueryRun::Repeat(run));
         }
-        Some(run)
+        match candidate.plan(wait_from_ns, round.now_ns, round.catch_up_ns) {
+            Some(run) if run.times.is_some() => return Some(QueryRun::Scheduled(run)),
+            Some(run) => self.complete(&run, round.context),
+            None => {}
+        }
+        self.plan_repeat(round).map(QueryRun::Repeat)
     }
 
     fn start(
         &mut self,
-        mut run: PlannedRun,
+        mut run: QueryRun,
         context: &Arc<JobContext>,
     ) -> Option<impl Future<Output = Self::Outcome> + Send + 'static> {
         let id = self.id.clone();
         let context = context.clone();
-        let definition = &self.definition;
+        let definition = self.definition.clone();
         if !context.engine.with_schema(|schema| id.is_current(schema)) {
             return None;
         }
-        let ranges = statement_ranges(definition, &mut run);
-        let times = run.times.clone()?;
-        let repeated_times = RepeatedTimes::new(run.repeated.clone());
-        let definition = definition.clone();
+
+        let mut ranges = Vec::new();
+        let earlier = match &mut run {
+            QueryRun::Scheduled(run) => {
+                ranges = statement_ranges(&definition, run);
+                self.started = Some(run.checkpoint);
+                RepeatedTimes::new(run.repeated.clone()).into()
+            }
+            QueryRun::Repeat(run) => run.earlier_results(&definition, &context.engine),
+        };
         let now_ns = context.engine.now_ns();
         Some(async move {
             let start = Instant::now();
+            let engine = &context.engine;
             // This may read files, for which the other queries must not wait.
-            let batches = SourceTables::new(&definition, &context.engine)
-                .split_by_types(&definition.schedule, times, &context.engine)
-                .and_then(|parts| build_batches(&definition, &ranges, &parts, now_ns));
+            let batches = match &run {
+                QueryRun::Scheduled(run) => SourceTables::new(&definition, engine)
+                    .split_by_types(
+                        &definition.schedule,
+                        run.times.clone().unwrap_or_default(),
+                        engine,
+                    )
+                    .and_then(|parts| build_batches(&definition, &ranges, &parts, now_ns)),
+                QueryRun::Repeat(run) => run.batches(&definition, engine),
+            };
             let output = match batches {
-                Ok(batches) => runner::run(&id, batches, &repeated_times, &context).await,
+                Ok(batches) => runner::run(&id, batches, &earlier, &context).await,
                 Err(error) => Err(classify_error(&error)),
             };
             QueryOutcome {
@@ -276,6 +406,18 @@ impl Job for QueryJob {
             return RunVerdict::Inconclusive;
         }
 
+        let is_retried = result
+            .as_ref()
+            .is_err_and(|failure| !failure.is_permanent());
+        let run = match run {
+            QueryRun::Scheduled(run) => run,
+            QueryRun::Repeat(run) => {
+                self.complete_repeat(&run, is_retried, context);
+                return RunVerdict::Inconclusive;
+            }
+        };
+        self.started = None;
+
         if let (Ok(points), Some(times)) = (&result, run.times.clone()) {
             self.last_success = Some(CompletedRun {
                 times,
@@ -284,9 +426,6 @@ impl Job for QueryJob {
             });
         }
 
-        let is_retried = result
-            .as_ref()
-            .is_err_and(|failure| !failure.is_permanent());
         self.error = result.err().map(|failure| failure.message);
         let (verdict, failures) = if is_retried {
             (RunVerdict::Retry, attempts.failures + 1)
@@ -308,6 +447,40 @@ impl Job for QueryJob {
         verdict
     }
 
+    fn receive(&mut self, writes: &LateWrites, round: &PlanningRound<'_>) {
+        if writes.via.contains(&JobKey::new(&self.id)) {
+            return;
+        }
+
+        let engine = &round.context.engine;
+        let finished = self.repeatable(round.now_ns, round.catch_up_ns, engine);
+        let late = repeats::late_part(&self.definition, &writes.times, &finished, engine);
+        self.gathering.add(&writes.with_times(late), round.now_ns);
+    }
+
+    fn add_late_writes(&self, all: &mut LateWrites) {
+        let repeated = self.repeat.as_ref().map(|repeat| &repeat.writes);
+        for writes in self.gathering.writes().into_iter().chain(repeated) {
+            all.merge(writes);
+        }
+    }
+
+    fn keep_sources(jobs: &JobTable<Self>, engine: &Engine) {
+        let mut needs = Vec::new();
+        for job in jobs.entries.iter().map(|entry| &entry.job) {
+            let checkpoint = job.recorded_run(engine).unwrap_or(i64::MIN);
+            let schedule = &job.definition.schedule;
+            let start = schedule.first_unread(checkpoint.max(job.id.created_ns()));
+            engine.with_schema(|schema| {
+                let sources = job.definition.sources().into_iter();
+                let policies = sources.filter_map(|source| find_policy(source, schema));
+                let expiring = policies.filter(|policy| policy.duration_ns > 0);
+                needs.extend(expiring.map(|policy| (policy.clone(), start)));
+            });
+        }
+        engine.keep_for_first_runs(&needs);
+    }
+
     fn missed_since(&self, arrivals: &Arrivals, engine: &Engine) -> Option<i64> {
         missed::earliest_missed(&self.definition, arrivals, engine)
     }
@@ -323,6 +496,7 @@ impl Job for QueryJob {
     fn step_down(&mut self) {
         self.missed_since = None;
         self.rewound_to = None;
+        (self.started, self.gathering, self.repeat) = Default::default();
         // The next leader's runs may succeed before this node leads again.
         self.error = None;
     }

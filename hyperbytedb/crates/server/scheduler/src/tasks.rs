@@ -13,6 +13,7 @@ mod job;
 mod notices;
 mod progress;
 mod record;
+mod repeats;
 mod runner;
 mod senders;
 mod service;

@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::job::{Job, JobContext, PendingWork, PlanningRound};
 use crate::late_points;
+use crate::late_writes::{self, Standby};
 use crate::table::{JobTable, RunHandle};
 use crate::turns::VirtualClock;
 
@@ -50,14 +51,20 @@ pub struct Scheduler<J: Job> {
     lag_ns: Option<u64>,
     started: Instant,
     first_round: Option<Instant>,
+    /// True if a run has ended since the last planning.
+    has_run_ended: bool,
+    standby: Standby,
 }
 
 impl<J: Job> Scheduler<J> {
     pub fn new(context: Arc<JobContext>, jobs: Arc<Mutex<JobTable<J>>>) -> Self {
         context.late_points.register(J::NAME);
+        context.write_inboxes.register(J::NAME);
         Self {
             started: Instant::now(),
             first_round: None,
+            has_run_ended: false,
+            standby: Standby::default(),
             context,
             jobs,
             planned: VecDeque::new(),
@@ -93,6 +100,7 @@ impl<J: Job> Scheduler<J> {
                     .job
                     .finish(ended.outcome, &entry.attempts, &self.context);
                 entry.attempts.record(verdict);
+                self.has_run_ended = true;
             }
         }
 
@@ -125,9 +133,13 @@ impl<J: Job> Scheduler<J> {
 
     /// Stops all runs and forgets their state. The next leader repeats those that were in progress.
     fn step_down(&mut self, jobs: &mut JobTable<J>) {
-        self.context
-            .late_points
-            .reset(J::NAME, &self.context.engine);
+        let engine = &self.context.engine;
+        jobs.reload(engine);
+        J::keep_sources(jobs, engine);
+        self.standby
+            .follow(jobs, &self.context.write_inboxes, engine);
+
+        self.context.late_points.reset(J::NAME, engine);
         self.planned.clear();
         self.ended.clear();
         self.lag_ns = None;
@@ -143,6 +155,7 @@ impl<J: Job> Scheduler<J> {
         let engine = &context.engine;
         jobs.reload(engine);
         jobs.refresh(context, self.started.elapsed());
+        J::keep_sources(jobs, engine);
 
         let uptime = self.started.elapsed();
         let now_ns = engine.now_ns();
@@ -163,6 +176,8 @@ impl<J: Job> Scheduler<J> {
             catch_up_ns: i64::try_from(context.settings.catch_up_max.as_nanos())
                 .unwrap_or(i64::MAX),
         };
+        let has_run_ended = std::mem::take(&mut self.has_run_ended);
+        late_writes::deliver(jobs, &round, &mut self.standby, has_run_ended);
         if let Some(replicated_ns) = replicated_ns {
             late_points::schedule_repeats(jobs, &round, replicated_ns, self.lag_ns.is_none());
         }

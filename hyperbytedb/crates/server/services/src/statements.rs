@@ -38,6 +38,7 @@ pub use self::flux::{
 };
 pub use self::sql::{EngineReaper, SqlRequest};
 pub(crate) use admission::QueryPermit;
+pub use continuous_queries::retention_shortfall;
 pub use continuous_run::ContinuousRun;
 pub use error::StatementError;
 pub use export::{ExportRead, ExportWriter};

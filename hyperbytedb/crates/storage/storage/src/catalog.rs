@@ -44,6 +44,7 @@ pub mod names;
 pub mod offline;
 pub mod organization;
 pub mod part;
+pub mod past_deletes;
 pub mod permission;
 pub mod pin;
 mod purged_tombstones;
@@ -59,6 +60,7 @@ pub mod task;
 mod transaction;
 mod upgrade;
 mod wal_reached;
+pub mod written_times;
 
 pub use transaction::CatalogTransaction;
 use transaction::{database_key, encode, table_key, with_number};

@@ -24,6 +24,7 @@ mod replicate;
 mod reservation;
 mod schema_changes;
 mod settlement;
+mod source_changes;
 mod status;
 mod store_failure;
 mod streams;
@@ -83,7 +84,8 @@ use crate::scrub::scrub_loop;
 use crate::secured::Secured;
 use crate::state::{
     CompactionState, DeleteQueue, Directories, EnginePositions, EngineState, ExpiryHolds,
-    FileInventory, FlushState, ReplicationState, ReservationState, RetentionState, TypeClaims,
+    FileInventory, FlushState, ReplicationState, ReservationState, RetentionState, SourceChanges,
+    TypeClaims,
 };
 use crate::summarize::{summarize_now, summary_loop};
 use crate::summary::SummaryStore;
@@ -464,6 +466,7 @@ fn build_state(
         monotonic: environment.monotonic,
         series_bounds: SeriesBounds::default(),
         type_claims: TypeClaims::default(),
+        source_changes: SourceChanges::default(),
         merge_queue,
         config,
     })

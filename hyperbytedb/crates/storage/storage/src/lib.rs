@@ -79,6 +79,7 @@ pub use catalog::organization::{
     Mapping, Organization, OrganizationChange, OrganizationProfile, Token,
 };
 pub use catalog::part::{CorrectionChange, SortedSpans, TombstonePart, ValueRemoval};
+pub use catalog::past_deletes::PastDelete;
 pub use catalog::permission::{Action, Permission, PermissionScope, ResourceId, ResourceType};
 pub use catalog::pin::DatabasePin;
 pub use catalog::record::{
@@ -98,6 +99,7 @@ pub use catalog::task::{
     AlertReport, FinishedRun, MAX_FINISHED_RUNS, MAX_REQUESTED_RUNS, MAX_TASKS, RequestCounts,
     RequestedRun, RunReport, Task, TaskChange, TaskDefinition, TaskOwner, TaskSchedule,
 };
+pub use catalog::written_times::WrittenTimes;
 pub use clock::{HybridClock, MonotonicClock, SystemClock, Version, WallClock};
 pub use config::{
     CompactionConfig, EngineConfig, FileLayout, ReplicationConfig, RetentionConfig, SyncPolicy,
@@ -153,7 +155,7 @@ pub use series::select::SeriesSource;
 pub use series::tag_index::SeriesSet;
 pub use series::witness::TagListing;
 pub use series::{SeriesId, SeriesIndex, encode_key, tag_pairs};
-pub use state::{Arrival, DataIdentity, EnginePositions};
+pub use state::{Arrival, DataIdentity, EnginePositions, MAX_KEPT_FOR_RUNS_NS};
 pub use summary::Statistic;
 pub use table::Table;
 pub use table::column_list::ColumnList;

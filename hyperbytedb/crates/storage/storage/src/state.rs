@@ -19,8 +19,9 @@
 //! 5. `Table::inner` (read-write): one table's columns, series index, memtable and file list.
 //! 6. All other locks: `Catalog::commits`, `Wal::segments`, `type_claims`, watermarks, caches and wake-up signals.
 //!
-//! Locks of rank 6 are never held while taking a lock of ranks 1 to 5. They nest with each other in only two orders:
+//! Locks of rank 6 are never held while taking a lock of ranks 1 to 5. They nest with each other in only three orders:
 //!
+//! - `SourceChanges::ledger`, then one of `SourceChanges::written_tables`, `Table::written` and `Table::name`.
 //! - `Catalog::commits`, then `Catalog::marks`, then `Wal::segments`.
 //! - `FileCache::downloads`, then one of `FileCache::evicted`, `FileCache::open_files` and `RemoteFile::blocks`, then the
 //!   read-ahead queue `PREFETCHES`. Dropping a remote file takes `PREFETCHES`, and dropping a pin takes `downloads`.
@@ -103,6 +104,7 @@ mod inventory;
 mod replication;
 mod reservation;
 mod retention;
+mod source_changes;
 mod type_claims;
 
 pub(crate) use compaction::CompactionState;
@@ -115,7 +117,9 @@ pub(crate) use inventory::{FileInventory, Orphans, Upload};
 pub use replication::Arrival;
 pub(crate) use replication::{ReplicationSource, ReplicationState};
 pub(crate) use reservation::ReservationState;
+pub use retention::MAX_KEPT_FOR_RUNS_NS;
 pub(crate) use retention::RetentionState;
+pub(crate) use source_changes::SourceChanges;
 pub(crate) use type_claims::{ClaimedTypes, TableClaims, TypeClaim, TypeClaims};
 
 /// The grace period by which the removal of expired points is delayed, in nanoseconds. A continuous query that was
@@ -159,6 +163,7 @@ pub(crate) struct EngineState {
     pub secured: Secured,
     pub series_bounds: SeriesBounds,
     pub type_claims: TypeClaims,
+    pub source_changes: SourceChanges,
     /// Tables with runs to merge.
     pub merge_queue: Sender<Option<Arc<Table>>>,
 }
@@ -298,8 +303,7 @@ impl EngineState {
     /// The time of the oldest points in a policy that continuous queries can rely on at `now_ns`, in nanoseconds since
     /// 1970.
     pub fn retained_since(&self, policy: &Policy, now_ns: i64) -> i64 {
-        let planned_ns = now_ns.saturating_sub(PLANNING_GRACE_NS);
-        policy.retained_since(planned_ns, self.config.layout.partition_ns)
+        self.kept_since(policy, now_ns.saturating_sub(PLANNING_GRACE_NS))
     }
 
     /// Returns true if a write may still arrive after a newer delete. Other nodes and migrations send such writes,

@@ -5,11 +5,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
-use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use points::TimeSpan;
 
 use crate::catalog::database::Database;
 use crate::catalog::record::{DeclaredType, TableName};
+use crate::catalog::written_times::TimeSet;
 use crate::clock::Version;
 use crate::files::FileHandle;
 use crate::memtable::Memtable;
@@ -47,6 +48,8 @@ pub struct Table {
     /// Set when expired rows were removed, which may leave series without points.
     rows_expired: AtomicBool,
     pub(crate) overlaps: OverlapCache,
+    /// The times that clients have written since the scheduler last asked.
+    pub(crate) written: Mutex<TimeSet>,
     inner: RwLock<TableInner>,
 }
 
@@ -96,6 +99,7 @@ impl Table {
             dropped: AtomicBool::new(false),
             rows_expired: AtomicBool::new(false),
             overlaps: OverlapCache::default(),
+            written: Mutex::default(),
             inner: RwLock::new(TableInner::default()),
         }
     }

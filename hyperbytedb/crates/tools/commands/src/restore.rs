@@ -28,8 +28,8 @@ pub(crate) use self::merge::merge_table;
 pub use self::recover::{RecoverCommand, run_recover};
 use self::running_node::restore_database;
 pub(crate) use self::running_node::{
-    check_name_available, has_database, label_bucket, warn_of_subscription, write_database,
-    write_policy,
+    check_name_available, has_database, label_bucket, restore_continuous_query,
+    warn_of_subscription, write_database, write_policy,
 };
 use self::stopped_node::{restore_node, run_repair};
 use super::backup::{StoredBackup, list_backup_names};

@@ -1,4 +1,4 @@
-//! Finds the spells that earlier runs could not see, because their points were still on another member of the cluster.
+//! Finds the spells that earlier runs could not see, because a client or another member delivered their points late.
 //! It does no I/O. Times are in nanoseconds since 1970.
 //!
 //! A **spell** is a sequence of hits, which lasts from its first hit until the next miss. One that has not ended needs no

@@ -26,6 +26,8 @@ pub(crate) struct Observation {
     pub value: Name,
     /// A spell that has ended, and that earlier runs could not see.
     pub missed: Option<MissedSpell>,
+    /// The time of its hit, if that has arrived so late that a later look back would not relate this run to its spell.
+    pub late_hit_ns: Option<i64>,
 }
 
 impl Observation {
@@ -80,6 +82,7 @@ pub(crate) struct Evidence {
     pub before_history: Newest,
     history: History,
     missed: Option<MissedSpell>,
+    late_hit_ns: Option<i64>,
 }
 
 /// The rule by which evidence becomes an observation.
@@ -118,6 +121,7 @@ impl Rule {
             ends,
             value,
             missed: evidence.missed,
+            late_hit_ns: evidence.late_hit_ns,
         })
     }
 }
@@ -197,7 +201,7 @@ impl<'a> Subjects<'a> {
     }
 
     /// Searches the history of each subject for the spells that are not among the `reported` episodes.
-    pub fn find_missed_spells(&mut self, look_back: LookBack, reported: &Episodes) {
+    pub fn find_missed_spells(&mut self, look_back: LookBack, reported: &Episodes, now_ns: i64) {
         for (key, evidence) in &mut self.by_key {
             let mut history = std::mem::take(&mut evidence.history);
             let held = evidence.before_history.0.take();
@@ -205,6 +209,11 @@ impl<'a> Subjects<'a> {
 
             let reported = reported.get(&to_subject(key));
             evidence.missed = look_back.find(history, reported.map_or(&[], Vec::as_slice));
+
+            let latest_hit = evidence.latest.0.as_ref().filter(|point| point.is_hit());
+            evidence.late_hit_ns = latest_hit
+                .map(|hit| hit.time_ns)
+                .filter(|hit_ns| *hit_ns < now_ns.saturating_sub(look_back.calm_ns));
         }
     }
 

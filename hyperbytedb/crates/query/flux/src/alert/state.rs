@@ -236,6 +236,9 @@ pub(crate) fn step(
             value: seen.map_or_else(|| "no recent point".into(), |seen| seen.value.clone()),
             has_spell_ended: false,
         };
+        if let Some(hit_ns) = seen.and_then(|seen| seen.late_hit_ns.filter(|_| has_begun)) {
+            after.since_ns = hit_ns;
+        }
         // A spell that goes on is the more urgent news.
         if let Some(seen) = seen.filter(|seen| has_begun && !seen.begins)
             && let Some(spell) = &seen.missed

@@ -14,10 +14,12 @@ use storage::{Backfill, BackfillState, BackfillStep, Schema, Version};
 use super::prepare::{PreparedStep, prepare};
 use super::step::next_step_size;
 use crate::job::{Job, JobContext, PendingWork, PlanningRound, RunAttempts, RunVerdict};
+use crate::late_writes::{JobKey, LateWrites};
 use crate::order::TableUsage;
 use crate::queries::ContinuousQueryId;
 use crate::queries::definition::QueryDefinition;
 use crate::queries::runner::{self, FailureCause, RunFailure, RunOutput, classify_error};
+use crate::queries::sources::result_times;
 
 /// The time that a healthy cluster may need to learn that a write has reached all members.
 const REPLICATION_ALLOWANCE: Duration = Duration::from_secs(5);
@@ -120,7 +122,8 @@ async fn execute_step(
     context: &JobContext,
 ) -> Result<(PreparedStep, RunOutput), RunFailure> {
     let batches = std::mem::take(&mut step.batches);
-    let output = runner::run(id, batches, &step.repeated_times, context).await?;
+    let earlier = step.repeated_times.clone().into();
+    let output = runner::run(id, batches, &earlier, context).await?;
     match output.failure {
         Some(failure) if failure.cause == FailureCause::Invalid && !step.has_mixed_types => {
             Err(failure)
@@ -135,6 +138,7 @@ impl Job for BackfillJob {
     type Outcome = StepOutcome;
 
     const NAME: &'static str = "backfills";
+    const HAS_REPEATS: bool = false;
     const MAX_SLOTS: usize = 1;
 
     fn changed_ids(loaded: &[Self::Id], schema: &Schema) -> Option<Vec<Self::Id>> {
@@ -234,6 +238,12 @@ impl Job for BackfillJob {
         let verdict = match result {
             Ok((step, output)) => {
                 self.intervals = next_step_size(self.intervals, elapsed);
+                if let Some(times) = step.times.clone().filter(|_| output.points > 0) {
+                    let results = result_times(&self.definition, &[times], &context.engine);
+                    let results = LateWrites::default().passed_on(JobKey::new(&self.id), results);
+                    context.write_inboxes.report(&results, None);
+                }
+
                 progress.points += output.points as u64;
                 progress.error = None;
                 let rejection = output

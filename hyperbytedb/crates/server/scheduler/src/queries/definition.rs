@@ -129,6 +129,19 @@ impl QueryDefinition {
         &self.select
     }
 
+    /// Returns true if its results have the times of points, as those of `top()` do, and not those of their intervals.
+    #[must_use]
+    pub fn selects_points(&self) -> bool {
+        self.select
+            .has_function(|facts| facts.keeps_times_of_points)
+    }
+
+    #[must_use]
+    pub fn has_subquery(&self) -> bool {
+        let mut sources = self.select.sources.iter();
+        sources.any(|source| matches!(source, Source::Subquery(_)))
+    }
+
     /// The measurement to which the query writes.
     #[must_use]
     pub fn target(&self) -> Option<&Measurement> {

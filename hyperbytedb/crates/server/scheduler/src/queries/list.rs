@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use points::calendar::rfc3339;
 use replication::Cluster;
 use serde_json::{Value, json};
-use services::statements::backfills;
+use services::statements::{backfills, retention_shortfall};
 use storage::{Backfill, Engine};
 
 use super::{ContinuousQueryId, QueryJob};
@@ -112,7 +112,11 @@ fn query_entry(
     }
     entry["failures"] = json!(failures);
     entry["last_error"] = json!(error);
-    if let Some(skipped) = &query.job.skipped {
+    let select = query.job.definition.statement();
+    if let Some(warning) = engine.with_schema(|schema| retention_shortfall(select, now, schema)) {
+        entry["warning"] = json!(warning);
+    }
+    if let Some(skipped) = query.job.unfilled.as_ref().or(query.job.skipped.as_ref()) {
         let statement = query.job.definition.select_for_range(skipped, now);
         entry["left_out"] = json!({
             "from": rfc3339(skipped.start),

@@ -22,6 +22,8 @@ pub struct RunCandidate {
     pub source_duration_ns: i64,
     /// The retention cutoff of the sources. Every source still retains its points from this time on.
     pub retained_since: i64,
+    /// Like `retained_since`, but with the expired points that are kept for the first run of an interval.
+    pub kept_since: i64,
     /// Points before this time may have expired already, under a shorter retention policy that was later lengthened.
     pub expired_before: i64,
 }
@@ -136,6 +138,7 @@ impl RunCandidate {
         let start = self.first_overlong_start().map_or(retained_from, |start| {
             start.max(never_finished).min(retained_from)
         });
+        let start = start.min(never_finished.max(schedule.first_complete_from(self.kept_since)));
         let intact_from = schedule
             .first_complete_from(self.expired_before)
             .min(unfinished);
@@ -187,13 +190,14 @@ impl RunCandidate {
     fn retention(&self) -> SourceRetention {
         SourceRetention {
             retained_since: self.retained_since,
+            kept_since: self.kept_since,
             expired_before: self.expired_before,
             duration_ns: self.source_duration_ns,
         }
     }
 
-    /// The start of the first interval that needs more than the retention period, and so never has all of its points. As
-    /// in InfluxDB, it is computed from those that exist. This may be only a long month, or a day of 25 hours.
+    /// The start of the first interval that needs more than the retention period, such as a long month or a day of 25 hours.
+    /// If its first points could not be kept for it, it is computed from those that exist, as in InfluxDB.
     fn first_overlong_start(&self) -> Option<i64> {
         let schedule = &self.schedule;
         let expiring = schedule.interval_start(self.retained_since);

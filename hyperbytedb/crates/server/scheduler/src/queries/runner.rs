@@ -12,6 +12,23 @@ use tracing::Instrument;
 use super::ContinuousQueryId;
 use crate::job::JobContext;
 
+/// How a run treats the results that its intervals have already.
+pub struct EarlierResults {
+    /// The intervals in which a total is kept if it may depend on an expired reading.
+    pub repeated_times: RepeatedTimes,
+    /// If true, the points that the query no longer selects are removed.
+    pub replaces_selection: bool,
+}
+
+impl From<RepeatedTimes> for EarlierResults {
+    fn from(repeated_times: RepeatedTimes) -> Self {
+        Self {
+            repeated_times,
+            replaces_selection: false,
+        }
+    }
+}
+
 /// The result of a run that needs no retry.
 #[derive(Debug, Default)]
 pub struct RunOutput {
@@ -59,7 +76,7 @@ impl RunFailure {
 pub async fn run(
     id: &ContinuousQueryId,
     batches: Vec<Vec<SelectStatement>>,
-    repeated_times: &RepeatedTimes,
+    earlier: &EarlierResults,
     context: &JobContext,
 ) -> Result<RunOutput, RunFailure> {
     let mut output = RunOutput::default();
@@ -69,7 +86,7 @@ pub async fn run(
         name = id.query.name
     );
     for batch in batches {
-        match run_batch(id, batch, repeated_times, context)
+        match run_batch(id, batch, earlier, context)
             .instrument(span.clone())
             .await
         {
@@ -88,7 +105,7 @@ pub async fn run(
 async fn run_batch(
     id: &ContinuousQueryId,
     selects: Vec<SelectStatement>,
-    repeated_times: &RepeatedTimes,
+    earlier: &EarlierResults,
     context: &JobContext,
 ) -> Result<usize, RunFailure> {
     // A missing privilege only blocks the query, because it may be granted again.
@@ -111,7 +128,8 @@ async fn run_batch(
         owner,
         database: id.database.clone(),
         selects,
-        repeated_times: repeated_times.clone(),
+        repeated_times: earlier.repeated_times.clone(),
+        replaces_selection: earlier.replaces_selection,
         timeout: context.settings.timeout,
         written: written.clone(),
     };

@@ -48,7 +48,8 @@ pub struct Following {
 
 impl Schedule {
     /// The time between two runs.
-    fn run_period(&self) -> Period {
+    #[must_use]
+    pub fn run_period(&self) -> Period {
         self.resample_every.unwrap_or(self.interval)
     }
 
@@ -141,6 +142,14 @@ impl Schedule {
     pub fn first_complete_from(&self, time: i64) -> i64 {
         (0..self.previous_intervals).fold(self.first_start_from(time), |start, _| {
             self.interval_end(start)
+        })
+    }
+
+    /// The earliest time that the first run after `checkpoint` reads for an interval that has no final result yet.
+    #[must_use]
+    pub fn first_unread(&self, checkpoint: i64) -> i64 {
+        (0..self.previous_intervals).fold(self.interval_start(checkpoint), |start, _| {
+            self.interval_start(start.saturating_sub(1))
         })
     }
 

@@ -1,7 +1,7 @@
 //! Inspects the source tables of a continuous query: which time ranges have points, how far back their retention
 //! reaches, and when a field changes its type.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::iter::{once, successors};
 use std::ops::Range;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use points::FieldType;
 use query::error::QueryError;
 use query::expression::compile_regex;
 use query::shard::type_changes;
-use storage::{Engine, Policy, Schema, Table, TableName, TimeSpan};
+use storage::{Engine, Policy, Schema, Table, TableName, TimeSpan, WrittenTimes};
 
 use super::definition::QueryDefinition;
 use super::schedule::Schedule;
@@ -20,6 +20,8 @@ use super::schedule::Schedule;
 pub struct SourceRetention {
     /// The latest cutoff among the sources. From this time on, all of them still retain their points.
     pub retained_since: i64,
+    /// Like `retained_since`, but with the expired points that are kept for the first run of an interval.
+    pub kept_since: i64,
     /// Points before this time may be missing, because they expired before a policy's duration was extended.
     pub expired_before: i64,
     /// The shortest duration of their policies; `i64::MAX` if no points expire.
@@ -37,6 +39,7 @@ impl SourceRetention {
                     .filter_map(|source| find_policy(source, schema))
             };
             let retained_since = policies().map(|policy| engine.retained_since(policy)).max();
+            let kept_since = policies().map(|policy| engine.kept_since(policy)).max();
             let expired_before = policies()
                 .filter_map(|policy| policy.expired_before_ns)
                 .max();
@@ -47,6 +50,7 @@ impl SourceRetention {
 
             Self {
                 retained_since: retained_since.unwrap_or(i64::MIN),
+                kept_since: kept_since.unwrap_or(i64::MIN),
                 expired_before: expired_before.unwrap_or(i64::MIN),
                 duration_ns: duration_ns.unwrap_or(i64::MAX),
             }
@@ -79,6 +83,28 @@ pub fn find_policy<'a>(measurement: &Measurement, schema: &'a Schema) -> Option<
     database
         .policy(measurement.retention_policy.as_deref())
         .ok()
+}
+
+/// Where the query writes the results of some intervals.
+pub fn result_times(
+    definition: &QueryDefinition,
+    intervals: &[Range<i64>],
+    engine: &Engine,
+) -> WrittenTimes {
+    let mut results = WrittenTimes::default();
+    for table in SourceTables::new(definition, engine).target_tables(definition) {
+        let spans = intervals.iter().map(|times| {
+            // Other results have the time at which their interval begins.
+            let last = times.end - 1;
+            if definition.selects_points() {
+                TimeSpan::new(times.start, last)
+            } else {
+                TimeSpan::new(times.start, definition.schedule.interval_start(last))
+            }
+        });
+        results.add(&table, spans);
+    }
+    results
 }
 
 /// The existing tables that a query reads.
@@ -121,6 +147,13 @@ impl SourceTables {
                 .map(|source| table(&source.measurement))
                 .collect(),
         }
+    }
+
+    /// Returns true if a second run would read what the first one has written.
+    #[must_use]
+    pub fn includes_target(&self, definition: &QueryDefinition) -> bool {
+        let targets: HashSet<TableName> = self.target_tables(definition).into_iter().collect();
+        self.table_names().any(|name| targets.contains(&name))
     }
 
     /// The earliest time at or after `time` at which there may be a point.

@@ -10,6 +10,7 @@
 //! wait for a writer that is backing off or keeps falling behind. Checks, senders and alerts have further `waits`.
 
 mod clock;
+mod late;
 mod look_back;
 mod next_run;
 
@@ -27,12 +28,14 @@ use super::alert::AlertMemory;
 use super::buckets::TaskBuckets;
 use super::progress::{ScheduleLag, ScheduleProgress, was_clock_set_back};
 use super::record;
+use super::repeats::RunsToRepeat;
 use super::runner::{self, Execution, PlannedRun, RunCause, TaskToRun};
 use super::senders::SenderPermit;
 use super::service::CANCELED;
 use super::waits;
 use crate::job::{Job, JobContext, PendingWork, PlanningRound, RunAttempts, RunVerdict};
-use crate::late_points::{Arrivals, RunsToRepeat};
+use crate::late_points::Arrivals;
+use crate::late_writes::{Gathering, LateWrites};
 use crate::order::TableUsage;
 use crate::table::JobTable;
 
@@ -79,6 +82,8 @@ pub struct TaskJob {
     latest_started_ns: i64,
     /// What the last run read, if it succeeded.
     footprint: Option<Footprint>,
+    /// The late writes of clients, until their repeat is due.
+    gathering: Gathering,
     /// The points that runs may have missed, until no run is in progress. They then move to `repeating`.
     missed: Option<RunsToRepeat>,
     /// The runs that are being repeated. Its `after_ns` advances with each of them.
@@ -100,6 +105,8 @@ pub struct TaskOutcome {
     started_ns: i64,
     /// `None` if a repeat was not executed after its trial.
     execution: Option<Execution>,
+    /// See [`TaskToRun::needless`].
+    needless: Option<Footprint>,
     alert: Option<AlertMemory>,
     _permit: Option<SenderPermit>,
 }
@@ -233,12 +240,7 @@ impl Job for TaskJob {
     fn pending(&mut self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> PendingWork {
         self.limit_look_back(round);
         if attempts.running_since_ns.is_none() {
-            if let Some(missed) = self.missed.take() {
-                missed.add_to(&mut self.repeating);
-            }
-            if self.next_repeat_ns(round).is_none() {
-                self.repeating = None;
-            }
+            self.update_repeats(round);
         }
         let next_ns = self
             .next_repeat_ns(round)
@@ -353,6 +355,7 @@ impl Job for TaskJob {
             alert,
             look_back_from_ns: self.begin_look_back(&run),
             next_due_ns: self.next_due_ns(run.scheduled_for_ns),
+            needless: None,
         };
         Some(async move {
             if let Some(outcome) = unsaved {
@@ -363,6 +366,7 @@ impl Job for TaskJob {
                 run,
                 started_ns: now_ns,
                 execution,
+                needless: task.needless,
                 alert: task.alert,
                 _permit: permit,
             }
@@ -375,6 +379,7 @@ impl Job for TaskJob {
             run,
             started_ns,
             execution,
+            needless,
             alert,
             _permit,
         }: TaskOutcome,
@@ -383,10 +388,8 @@ impl Job for TaskJob {
     ) -> RunVerdict {
         let due_ns = self.due_ns(run.scheduled_for_ns);
         let is_retried = execution.as_ref().is_some_and(Execution::may_succeed_later);
-        if let (RunCause::LatePoints(_), Some(repeating), false) =
-            (&run.cause, &mut self.repeating, is_retried)
-        {
-            repeating.after_ns = due_ns;
+        if matches!(run.cause, RunCause::LatePoints { .. }) && !is_retried {
+            self.pass_repeat(due_ns, needless.as_ref());
         }
 
         // The look back may be what makes the run fail, so it gets only one more attempt.
@@ -414,13 +417,9 @@ impl Job for TaskJob {
             context,
         );
         let mut footprint = std::mem::take(&mut execution.footprint);
-        let writes = std::mem::take(&mut footprint.writes);
-        match &run.cause {
-            RunCause::Schedule { .. } => self.log_new_warnings(&execution),
-            RunCause::Request(_) => {}
-            RunCause::LatePoints(_) => context
-                .late_points
-                .report_writes::<Self>(writes.into_iter(), due_ns),
+        self.report_results(&run, std::mem::take(&mut footprint.writes), context);
+        if matches!(run.cause, RunCause::Schedule { .. }) {
+            self.log_new_warnings(&execution);
         }
         self.footprint = record.error.is_none().then_some(footprint);
 
@@ -436,6 +435,7 @@ impl Job for TaskJob {
                 run,
                 started_ns,
                 execution: Some(execution),
+                needless: None,
                 // Later runs may change it before the retry.
                 alert: None,
                 _permit: None,
@@ -450,15 +450,25 @@ impl Job for TaskJob {
         }
     }
 
+    fn receive(&mut self, writes: &LateWrites, round: &PlanningRound<'_>) {
+        self.keep_late_part(writes, round);
+    }
+
+    fn add_late_writes(&self, all: &mut LateWrites) {
+        let repeated = self.repeating.as_ref().map(|runs| &runs.writes);
+        for writes in self.gathering.writes().into_iter().chain(repeated) {
+            all.merge(writes);
+        }
+        all.times.merge(self.unseen.writes());
+    }
+
     fn missed_since(&self, arrivals: &Arrivals, _engine: &Engine) -> Option<i64> {
         if !self.repeats_for_late_points() && !self.features.alerts {
             return None;
         }
 
         let missed = arrivals.iter().filter(|(table, arrival)| {
-            arrival.written_ns < self.due_ns(self.latest_started_ns)
-                && (self.footprint.as_ref())
-                    .is_none_or(|footprint| footprint.read_times(table).next().is_some())
+            arrival.written_ns < self.due_ns(self.latest_started_ns) && self.may_read(table)
         });
         missed.map(|(_, arrival)| arrival.written_ns).min()
     }
@@ -468,8 +478,8 @@ impl Job for TaskJob {
             return self.unseen.add(after_ns);
         }
 
-        let arrivals = arrivals.cloned();
-        RunsToRepeat { after_ns, arrivals }.add_to(&mut self.missed);
+        RunsToRepeat::new(after_ns, arrivals.cloned(), LateWrites::default())
+            .add_to(&mut self.missed);
     }
 
     fn repeat_from_ns(&self) -> Option<i64> {
@@ -484,7 +494,7 @@ impl Job for TaskJob {
     fn step_down(&mut self) {
         (self.missed, self.repeating, self.footprint, self.lag) = Default::default();
         (self.alert, self.progress) = (None, None);
-        self.unseen = UnseenRuns::default();
+        (self.unseen, self.gathering) = Default::default();
     }
 
     fn report(jobs: &JobTable<Self>, lag_ns: Option<u64>, statistics: &Statistics) {

@@ -22,9 +22,9 @@ use storage::{RequestedRun, ResourceId, TaskDefinition, TaskOwner};
 
 use super::alert::AlertMemory;
 use super::notices::{Applicant, Health};
+use super::repeats::{RunsToRepeat, is_safe_to_repeat};
 use super::waits::Lateness;
 use crate::job::JobContext;
-use crate::late_points::Arrivals;
 
 const NO_SERIES: &str = "no series matches with a recent point; check the alert's measurement, its field and its \
     conditions on tags. If the sensor writes only when its value changes, give the alert a longer forget (\"Forget after\" \
@@ -41,6 +41,8 @@ pub struct TaskToRun {
     pub look_back_from_ns: Option<i64>,
     /// When the schedule's run after this one is due.
     pub next_due_ns: Option<i64>,
+    /// Receives the footprint of a repeat whose trial has shown that the late points do not concern it.
+    pub needless: Option<Footprint>,
 }
 
 /// What a script is executed for.
@@ -57,8 +59,11 @@ pub enum RunCause {
     Schedule { skipped: u64 },
     /// A client has asked for the run.
     Request(RequestedRun),
-    /// The run has been made before, and may have missed these points; any points for `None`.
-    LatePoints(Option<Arrivals>),
+    /// The run has been made before, when it was due at `due_ns`, and may have missed points.
+    LatePoints {
+        runs: Box<RunsToRepeat>,
+        due_ns: i64,
+    },
 }
 
 /// A run that may start.
@@ -136,11 +141,15 @@ pub async fn run(
     lateness: Lateness,
     context: &JobContext,
 ) -> Option<Execution> {
-    if let RunCause::LatePoints(arrivals) = &run.cause {
+    if let RunCause::LatePoints { runs, due_ns } = &run.cause {
         // The first run may have been made by another node, so a trial finds out what it read and wrote.
         let trial = execute(task, run, Purpose::Trial, lateness, context).await;
         match trial.result {
-            Ok(()) if is_worth_repeating(&trial.footprint, arrivals.as_ref(), context) => {}
+            Ok(()) if !runs.concerns(&trial.footprint) => {
+                task.needless = Some(trial.footprint);
+                return None;
+            }
+            Ok(()) if is_safe_to_repeat(&trial.footprint, *due_ns, &context.engine) => {}
             Err(failure) if failure.may_succeed_later => {
                 return Some(Execution {
                     footprint: Footprint::default(),
@@ -209,29 +218,6 @@ async fn send_due_notice(
     if let Some(memory) = &mut task.alert {
         memory.trouble.settle(is_delivered, now_ns);
     }
-}
-
-/// Returns true if the run reads some of the late points, and can safely be repeated. A run that reads its own results
-/// would apply itself twice, and one with expired sources would replace a complete result with a partial one.
-fn is_worth_repeating(
-    footprint: &Footprint,
-    arrivals: Option<&Arrivals>,
-    context: &JobContext,
-) -> bool {
-    let has_missed_points = arrivals.map_or(footprint.has_reads(), |arrivals| {
-        let mut arrivals = arrivals.iter();
-        arrivals.any(|(table, arrival)| {
-            footprint
-                .read_times(table)
-                .any(|times| times.overlaps(arrival.times))
-        })
-    });
-    let now_ns = context.engine.now_ns();
-    has_missed_points
-        && !footprint.reads_its_results()
-        && !context
-            .engine
-            .with_schema(|schema| footprint.reads_expired_points(schema, now_ns))
 }
 
 async fn execute(

@@ -2,9 +2,11 @@
 
 use auth::{Identity, may_see_query};
 use change_log::Actor;
-use influxql::ast::{CreateContinuousQuery, SelectStatement, Statement};
-use influxql::{format_duration, parse_query, parse_statement, validate_continuous_select};
-use points::calendar::HOUR_NS;
+use influxql::ast::{CreateContinuousQuery, Measurement, SelectStatement, Statement};
+use influxql::{
+    Period, format_duration, parse_query, parse_statement, quote_ident, validate_continuous_select,
+};
+use points::calendar::{DAY_NS, HOUR_NS};
 use query::context::QueryContext;
 use query::error::{ConflictKind, QueryError};
 use query::output::SeriesChunk;
@@ -13,7 +15,8 @@ use query::plan::plan_within;
 use query::schema::SchemaView;
 use replication::SchemaChanger;
 use storage::{
-    BackfillStep, ContinuousQuery, Database, Engine, Schema, SchemaChange, TimeSpan, Version,
+    BackfillStep, ContinuousQuery, Database, Engine, MAX_KEPT_FOR_RUNS_NS, Schema, SchemaChange,
+    TimeSpan, Version,
 };
 
 use super::backfills;
@@ -29,7 +32,7 @@ const MAX_QUERIES: usize = proto::limits::MAX_LAST_RUNS;
 ///
 /// # Errors
 /// When a database or policy in it does not exist, the name is taken by another query, there are too many queries,
-/// the times of the backfill are invalid, or the query follows series and could store wrong totals.
+/// the times of the backfill are invalid, its intervals outlast its points, or it follows series and could store wrong totals.
 pub fn create(
     create: &CreateContinuousQuery,
     identity: &Identity,
@@ -72,6 +75,10 @@ pub fn create(
     if is_new && let Some(feature) = create.select.following_feature() {
         schema_changer.resolve(|schema| check_retention(&create.select, feature, now, schema))?;
         check_plan(&create.select, schema_context.schema_view, context)?;
+    }
+
+    if is_new {
+        schema_changer.resolve(|schema| check_interval_length(&create, now, schema))?;
     }
 
     let text = Statement::CreateContinuousQuery(create).to_string();
@@ -120,16 +127,7 @@ fn check_retention(
     let limit_ns = select.fill.hold_limit_ns().unwrap_or(0);
     let needed_ns = interval_ns.saturating_mul(2).saturating_add(limit_ns);
 
-    let mut sources = Vec::new();
-    let mut without_target = SelectStatement {
-        target: None,
-        ..select.clone()
-    };
-    visit_measurements(&mut without_target, &mut |source| {
-        sources.push(source.clone())
-    });
-
-    for source in sources {
+    for source in sources(select) {
         let database = schema.database(source.database.as_deref().unwrap_or_default())?;
         let policy = database.policy(source.retention_policy.as_deref())?;
         if policy.duration_ns != 0 && policy.duration_ns < needed_ns {
@@ -144,6 +142,64 @@ fn check_retention(
         }
     }
     Ok(())
+}
+
+fn sources(select: &SelectStatement) -> Vec<Measurement> {
+    let mut sources = Vec::new();
+    let mut without_target = SelectStatement {
+        target: None,
+        ..select.clone()
+    };
+    visit_measurements(&mut without_target, &mut |source| {
+        sources.push(source.clone())
+    });
+    sources
+}
+
+/// Refuses a query whose results would all be partial. A migration takes it as it is, because InfluxDB has run it.
+fn check_interval_length(
+    create: &CreateContinuousQuery,
+    now: i64,
+    schema: &Schema,
+) -> Result<(), QueryError> {
+    let is_exempt =
+        !create.aggregates_by_time() || is_being_migrated(schema, &create.database, &create.name);
+    match retention_shortfall(&create.select, now, schema) {
+        Some(message) if !is_exempt => Err(QueryError::Invalid(message)),
+        _ => Ok(()),
+    }
+}
+
+/// Says which duration a source's policy needs, if the first points of an interval are gone before it ends. `select`
+/// must be fully qualified.
+#[must_use]
+pub fn retention_shortfall(select: &SelectStatement, now: i64, schema: &Schema) -> Option<String> {
+    let interval = select.interval_at(now)?.period();
+    let longest_ns = match interval {
+        Period::Fixed(length_ns) => length_ns,
+        Period::Months(months) => {
+            let days = i64::from(months / 12) * 366 + i64::from(months % 12) * 31;
+            days.saturating_mul(DAY_NS)
+        }
+    };
+
+    sources(select).iter().find_map(|source| {
+        let database = schema.databases.get(source.database.as_deref()?)?;
+        let policy = database.policy(source.retention_policy.as_deref()).ok()?;
+        let kept_ns = policy.duration_ns.saturating_add(MAX_KEPT_FOR_RUNS_NS);
+        (policy.duration_ns != 0 && kept_ns < longest_ns).then(|| {
+            format!(
+                "the retention policy {:?} keeps points for only {}, so a result for {interval} would lack the first \
+                 of them; store shorter intervals and combine them when you query, or keep more points with ALTER \
+                 RETENTION POLICY {} ON {} DURATION {}",
+                policy.name,
+                format_duration(policy.duration_ns),
+                quote_ident(&policy.name),
+                quote_ident(&database.name),
+                format_duration(longest_ns)
+            )
+        })
+    })
 }
 
 /// Makes the refusals that depend on which names are fields, so that they are not first seen as errors of the runs.
@@ -176,13 +232,17 @@ pub fn remove(
     )?)
 }
 
-fn check_not_pending(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {
+/// Returns true if `migrate finish` is going to create the query.
+fn is_being_migrated(schema: &Schema, database: &str, name: &str) -> bool {
     let migration = schema.open_migration().ok();
     let link = migration.and_then(|migration| migration.live_link(database));
-    let is_pending = link.into_iter().flat_map(|link| &link.queries).any(|text| {
+    link.into_iter().flat_map(|link| &link.queries).any(|text| {
         matches!(parse_statement(text), Ok(Statement::CreateContinuousQuery(create)) if create.name == name)
-    });
-    if is_pending {
+    })
+}
+
+fn check_not_pending(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {
+    if is_being_migrated(schema, database, name) {
         return Err(QueryError::Invalid(format!(
             "continuous query {name:?} is being migrated: drop it in InfluxDB, or here after \
              `hyperbytedb migrate finish`"

@@ -7,13 +7,17 @@ use std::time::Duration;
 use auth::{Forbidden, Identity, authorize};
 use bytes::Bytes;
 use influxql::ast::{Query, SelectStatement, Statement};
+use influxql::split_condition;
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::scan_budget::{RepeatedTimes, ScanBudget};
+use storage::TimeSpan;
+use storage::correction::StepTarget;
 use tokio::runtime::Handle;
 
 use super::error::StatementError;
 use super::into::IntoWriter;
+use super::into::selection::{self, Selection};
 use super::query_thread;
 use super::response::ReadResponse;
 use super::running::{RunningQueries, RunningText};
@@ -27,6 +31,8 @@ pub struct ContinuousRun {
     pub database: String,
     pub selects: Vec<SelectStatement>,
     pub repeated_times: RepeatedTimes,
+    /// If true, the statements select points, and the earlier results that they no longer select are removed.
+    pub replaces_selection: bool,
     /// The time limit of all statements together.
     pub timeout: Option<Duration>,
     /// Receives the number of points written.
@@ -86,6 +92,12 @@ fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(
     let request = &running.request;
     let runtime = Handle::current();
     let mut writer = IntoWriter::new(service, &runtime, None);
+    let replaced = replaced_policy(request, service);
+    if let Some(target) = &replaced {
+        selection::check_ready(service, target)?;
+        writer.selection = Some(Selection::default());
+    }
+
     for select in &request.selects {
         let context = QueryContext {
             deadline: running.deadline,
@@ -99,6 +111,34 @@ fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(
         let add = |rows: &_| writer.add(select, &context, rows);
         running.select_statement(&query.statements[0], &context, add)?;
     }
+
+    let selection = writer.selection.take();
     request.written.store(writer.finish()?, Ordering::Relaxed);
+    if let Some((selection, target)) = selection.zip(replaced) {
+        let times: Result<Vec<_>, _> = request.selects.iter().map(selected_times).collect();
+        selection.remove_others(service, &target, &times?)?;
+    }
     Ok(())
+}
+
+/// The policy of the target, if the run removes earlier results. Stored queries name the database and the policy.
+fn replaced_policy(request: &ContinuousRun, service: &QueryService) -> Option<StepTarget> {
+    let select = request
+        .selects
+        .first()
+        .filter(|_| request.replaces_selection)?;
+    let target = select.target.as_ref()?;
+    let database = target.database.as_deref()?;
+    Some(StepTarget {
+        database: service.engine.with_schema(|schema| schema.pin(database)),
+        policy: target.retention_policy.clone()?,
+        policy_id: None,
+    })
+}
+
+/// The range of a run's statement, whose bounds do not depend on `now()`.
+fn selected_times(select: &SelectStatement) -> Result<TimeSpan, QueryError> {
+    let (_, range) = split_condition(select.condition.as_ref(), 0, select.zone())
+        .map_err(|error| QueryError::Invalid(error.to_string()))?;
+    Ok(TimeSpan::new(range.min, range.max))
 }

@@ -3,6 +3,7 @@
 mod namesakes;
 mod pending;
 mod rows;
+pub(super) mod selection;
 mod type_advice;
 
 use std::sync::Arc;
@@ -23,6 +24,7 @@ use tokio::runtime::Handle;
 
 use self::pending::PendingPoints;
 use self::rows::ResultPoints;
+use self::selection::Selection;
 use self::type_advice::advice_on_types;
 use super::service::QueryService;
 use crate::write::{WriteDestination, WriteError};
@@ -73,6 +75,8 @@ pub struct IntoWriter<'a> {
     rejection: Option<WriteError>,
     /// What the owner can do about rejected results.
     advice: Option<String>,
+    /// If set, it receives the series and times of all points.
+    pub selection: Option<Selection>,
 }
 
 impl<'a> IntoWriter<'a> {
@@ -87,6 +91,7 @@ impl<'a> IntoWriter<'a> {
             written: 0,
             rejection: None,
             advice: None,
+            selection: None,
         }
     }
 
@@ -116,6 +121,7 @@ impl<'a> IntoWriter<'a> {
             let mut destination = WriteDestination::pinned(pin, target.retention_policy.clone());
             if self.permit.is_none() {
                 destination.scheduled = Some(ScheduledResult::ContinuousQuery);
+                destination.options.is_job_result = true;
             }
             destination
         });
@@ -160,8 +166,11 @@ impl<'a> IntoWriter<'a> {
             }
 
             for slice in chunk?.into_slices(CONVERTED_SLICE) {
-                self.pending
-                    .push(ResultPoints::new(target, &slice, &output.written_tags));
+                let points = ResultPoints::new(target, &slice, &output.written_tags);
+                if let Some(selection) = &mut self.selection {
+                    selection.add(&points, &output.written_tags);
+                }
+                self.pending.push(points);
                 if self.pending.bytes() >= batch_bytes || self.pending.rows() >= BATCH_POINTS {
                     self.write()?;
                 }

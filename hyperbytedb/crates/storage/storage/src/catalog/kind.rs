@@ -50,6 +50,8 @@ pub(super) enum RecordKind {
     PurgedTombstone = b'Y',
     WalReached = b'H',
     Restored = b'Z',
+    UnsettledWrites = b'A',
+    PastDeletes = b'D',
 }
 
 impl RecordKind {

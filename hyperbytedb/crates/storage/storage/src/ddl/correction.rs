@@ -49,6 +49,11 @@ fn remove_values(
         transaction.put_tombstone(&database, &tombstone.tombstone);
         tombstones.push(Arc::new(tombstone));
     }
+    state.record_deletes(
+        &mut transaction,
+        &database,
+        tombstones.iter().map(Arc::as_ref),
+    );
     context.commit(state, transaction)?;
     state.flush.forbid_postponing();
 

@@ -216,6 +216,7 @@ pub(crate) fn add_tombstone(
         transaction.remove_tombstone(database, *seq);
     }
     transaction.put_tombstone(database, &tombstone.tombstone);
+    state.record_deletes(transaction, database, [tombstone]);
     covered
 }
 

@@ -362,6 +362,7 @@ fn replay(
         millis: 0,
     });
 
+    let settled = state.resume_source_changes()?;
     let unflushed = state.wal.last().unwrap_or(0).saturating_sub(flushed);
     state.wal.replay(flushed + 1, |sequence, entry| {
         progress.set(StartupStep::ReplayingWal {
@@ -395,7 +396,7 @@ fn replay(
             state.clock.observe(header.stamp.version);
         }
 
-        replay_entry(state, entry)
+        replay_entry(state, entry, sequence > settled && header.has_new_points())
     })?;
 
     let last = flushed.max(state.wal.last().unwrap_or(0));
@@ -428,7 +429,7 @@ fn replay(
 
 /// Replays one entry, unless its database or policy was dropped after it. Points that were deleted after it stay
 /// deleted.
-fn replay_entry(state: &EngineState, entry: WalEntry) -> Result<()> {
+fn replay_entry(state: &EngineState, entry: WalEntry, is_unsettled: bool) -> Result<()> {
     let created = policy_creation_version(state, &entry.database, &entry.policy);
     let Some(created) = created.filter(|created| *created < entry.header.stamp.version) else {
         return Ok(());
@@ -447,10 +448,15 @@ fn replay_entry(state: &EngineState, entry: WalEntry) -> Result<()> {
         if rows.versions == Versions::Uniform(Version::ZERO) {
             rows.versions = Versions::Uniform(version);
         }
+        let Some(run) = SortedRun::new(rows) else {
+            continue;
+        };
+        if is_unsettled {
+            let changes = &state.source_changes;
+            changes.record_write(&prepared.table, &run.rows.times, run.time_span());
+        }
         // Merge here, since the merger thread is not running yet and inserts slow down with very many runs.
-        if let Some(run) = SortedRun::new(rows)
-            && state.push_run(&prepared.table, run)
-        {
+        if state.push_run(&prepared.table, run) {
             merge_table(state, &prepared.table);
         }
     }

@@ -58,6 +58,8 @@ pub struct WriteOptions {
     pub reserved: Option<ReservedWrite>,
     /// Makes the points durable before the write returns, regardless of the `sync` setting.
     pub force_sync: bool,
+    /// Leaves the points out of [`Engine::take_writes`], because the scheduler knows what its jobs write.
+    pub is_job_result: bool,
 }
 
 impl Engine {
@@ -90,6 +92,7 @@ impl Engine {
         let force_sync = request.options.force_sync
             || is_reserved
             || matches!(request.options.migrated, Some(MigratedWrite::Run(_)));
+        let is_job_result = request.options.is_job_result;
         let (commit, stored) = match self.admit_request(request)? {
             Admission::Rejected(rejected) => {
                 return Ok(WriteReport {
@@ -98,10 +101,15 @@ impl Engine {
                 });
             }
             Admission::Accepted {
-                pending,
+                mut pending,
                 rejected,
                 stored,
-            } => (self.commit(pending, rejected, force_sync), stored),
+            } => {
+                for entry in &mut pending {
+                    entry.is_job_result = is_job_result;
+                }
+                (self.commit(pending, rejected, force_sync), stored)
+            }
         };
         Ok(WriteReport {
             stored,

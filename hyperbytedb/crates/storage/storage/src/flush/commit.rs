@@ -48,6 +48,7 @@ pub(crate) fn commit(
     }
     changes.put_flush_position(&state.flush_position(position));
     changes.put_wal_reached(positions.visible);
+    state.put_unsettled_writes(&mut changes, positions.visible);
     if !wal_state.watermarks.is_empty() {
         changes.put_watermarks(&wal_state.watermarks);
     }

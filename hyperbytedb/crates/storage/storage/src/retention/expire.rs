@@ -149,9 +149,15 @@ fn removable_files(
     let expiry = expiring_policy
         .and_then(|policy| Some((state.removal_cutoff(&table.stored_name, &policy)?, policy)));
     // Without the delay, the worker would wake every second for a file that only the wall clock takes for expired.
-    let delay_ns = expiry
-        .as_ref()
-        .map_or(0, |(_, policy)| state.expiry_delay_ns(policy.duration_ns));
+    // The same goes for a file that is kept for a continuous query.
+    let delay_ns = expiry.as_ref().map_or(0, |(_, policy)| {
+        let now_ns = state.clock.now_ns();
+        let retained_since = policy.retained_since(now_ns, state.config.layout.partition_ns);
+        let kept_ns = retained_since.saturating_sub(state.kept_since(policy, now_ns));
+        state
+            .expiry_delay_ns(policy.duration_ns)
+            .saturating_add(kept_ns)
+    });
     let inner = table.read();
     let is_removable = |file: &&Arc<FileHandle>| {
         let cutoff = expiry.as_ref().map(|(cutoff, _)| *cutoff);

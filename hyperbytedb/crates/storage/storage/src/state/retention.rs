@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use points::TimeSpan;
+use points::calendar::DAY_NS;
 
 use super::EngineState;
 use crate::catalog::CatalogTransaction;
@@ -12,9 +13,13 @@ use crate::catalog::database::Policy;
 use crate::catalog::permission::ResourceId;
 use crate::catalog::record::TableName;
 use crate::catalog::stream::{Stream, StreamProgress};
+use crate::clock::Version;
 use crate::clock::trust::{ClockReading, ClockRecord, ClockTrust};
 use crate::error::Result;
 use crate::worker::WorkerSignal;
+
+/// Expired points stay at most this much longer for the first run of an interval, even if its query keeps failing.
+pub const MAX_KEPT_FOR_RUNS_NS: i64 = 2 * DAY_NS;
 
 #[derive(Default)]
 pub(crate) struct RetentionState {
@@ -26,6 +31,8 @@ pub(crate) struct RetentionState {
     /// By the id of a stream that this node does not send: its progress after a low disk has made the node give up
     /// points. It lapses when the cursor moves, since another node has then sent them.
     pub local_expiries: Mutex<HashMap<ResourceId, StreamProgress>>,
+    /// By the creation and the name of a policy, the earliest time that a continuous query has yet to read.
+    first_run_starts: Mutex<HashMap<(Version, String), i64>>,
 }
 
 #[derive(Default)]
@@ -39,6 +46,17 @@ impl RetentionState {
     /// Returns true while a suspect clock keeps data from expiring.
     pub fn is_suspended(&self) -> bool {
         self.is_suspended.load(Ordering::Relaxed)
+    }
+
+    /// See [`crate::Engine::keep_for_first_runs`].
+    pub fn keep_for_first_runs(&self, needs: &[(Policy, i64)]) {
+        let mut starts = HashMap::new();
+        for (policy, start_ns) in needs {
+            let key = (policy.created, policy.name.clone());
+            let earliest_ns = starts.entry(key).or_insert(*start_ns);
+            *earliest_ns = (*start_ns).min(*earliest_ns);
+        }
+        *self.first_run_starts.lock() = starts;
     }
 
     /// The stored progress of a stream, with what only this node has given up.
@@ -61,6 +79,18 @@ impl RetentionState {
 }
 
 impl EngineState {
+    /// Like [`Policy::retained_since`], but with the partitions that are kept for the first run of an interval.
+    pub fn kept_since(&self, policy: &Policy, now_ns: i64) -> i64 {
+        let retained_at = |time_ns| policy.retained_since(time_ns, self.config.layout.partition_ns);
+        let key = (policy.created, policy.name.clone());
+        let Some(start_ns) = self.retention.first_run_starts.lock().get(&key).copied() else {
+            return retained_at(now_ns);
+        };
+
+        let expires_ns = start_ns.saturating_add(policy.duration_ns);
+        retained_at(expires_ns.clamp(now_ns.saturating_sub(MAX_KEPT_FOR_RUNS_NS), now_ns))
+    }
+
     /// Loads the clock record and checks the clock before the first write. Catalogs of earlier versions and restored
     /// catalogs have no record; the time of the newest write is used instead.
     pub fn resume_clock(&self) -> Result<()> {

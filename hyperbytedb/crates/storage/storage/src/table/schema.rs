@@ -384,6 +384,13 @@ impl Schema {
             .collect()
     }
 
+    /// Returns true if there is a continuous query or a task.
+    pub(crate) fn has_jobs(&self) -> bool {
+        let mut databases = self.databases.values();
+        !self.organization.tasks.is_empty()
+            || databases.any(|database| !database.continuous_queries.is_empty())
+    }
+
     /// Adds a tombstone to a database and to the tables that it applies to.
     pub fn push_tombstone(&mut self, database: &str, tombstone: &Arc<DatabaseTombstone>) {
         for table in self.affected_tables(database, tombstone) {
@@ -523,7 +530,7 @@ impl Schema {
         database.flat_map(|database| self.stored_tables(database.stored_name()))
     }
 
-    fn stored_tables(&self, database: &str) -> impl Iterator<Item = &Arc<Table>> {
+    pub(crate) fn stored_tables(&self, database: &str) -> impl Iterator<Item = &Arc<Table>> {
         let measurements = self.tables.get(database).into_iter();
         measurements
             .flat_map(BTreeMap::values)

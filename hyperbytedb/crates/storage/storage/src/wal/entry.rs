@@ -130,6 +130,12 @@ impl EntryHeader {
         }
     }
 
+    /// Returns false for the points of a repair, a correction, a merge or a migration, which no client has just sent.
+    #[must_use]
+    pub fn has_new_points(&self) -> bool {
+        !self.has_versions && self.earlier_version.is_none()
+    }
+
     /// The version of the rows, unless each has its own.
     #[must_use]
     pub fn row_version(&self) -> Version {

@@ -117,6 +117,7 @@ pub(crate) fn admit(
     };
     let prepare_entry = |(entry, chunk): (Vec<u8>, Batch)| {
         Ok(PendingEntry {
+            is_job_result: false,
             header: read_header(&entry)?,
             gap: None,
             entry,
@@ -174,6 +175,7 @@ pub(crate) fn admit_replicated(
                 };
                 let version = Some(entry.header.row_version());
                 PendingEntry {
+                    is_job_result: false,
                     header: read_header(&bytes)?,
                     gap: None,
                     entry: bytes,
@@ -211,6 +213,7 @@ pub(crate) fn admit_rows(
     let header = read_header(&bytes)?;
     let rows = prepare_rows(state, names, entry.batch, versions, created)?;
     Ok((!rows.is_empty()).then_some(PendingEntry {
+        is_job_result: false,
         entry: bytes,
         header,
         gap: None,
@@ -238,6 +241,7 @@ pub(crate) fn marker_entry(
     gap: Option<WalGap>,
 ) -> PendingEntry {
     PendingEntry {
+        is_job_result: false,
         entry: encode_marker(position, gap),
         header: EntryHeader::marker(position),
         gap,

@@ -86,6 +86,8 @@ pub(crate) struct PendingEntry {
     /// For a marker: the positions of the other node's WAL that are permanently lost.
     pub gap: Option<WalGap>,
     pub origin: WriteOrigin,
+    /// See [`crate::WriteOptions::is_job_result`].
+    pub is_job_result: bool,
     /// The creation version of the policy that the entry was prepared for. Used to detect a re-created policy.
     pub created: Version,
     pub rows: Vec<PreparedRows>,
@@ -319,9 +321,10 @@ fn publish(state: &EngineState, position: u64, pending: PendingEntry) -> Vec<Arc
         .last_version
         .store(header.stamp.version.0, Ordering::Relaxed);
 
+    let is_clients = header.has_new_points() && !pending.is_job_result;
     let mut mergeable = Vec::new();
     for prepared in pending.rows {
-        if apply_rows(state, &prepared.table, prepared.rows, &header) {
+        if apply_rows(state, &prepared.table, prepared.rows, &header, is_clients) {
             mergeable.push(prepared.table);
         }
     }
@@ -462,6 +465,7 @@ fn apply_rows(
     table: &Arc<Table>,
     mut rows: Rows,
     header: &EntryHeader,
+    is_clients: bool,
 ) -> bool {
     if rows.versions == Versions::Uniform(Version::ZERO) {
         rows.versions = Versions::Uniform(header.row_version());
@@ -470,8 +474,14 @@ fn apply_rows(
         return false;
     };
     let arrival = header.replicated.then(|| arrival(state, &run, header));
+    let written = is_clients.then(|| (run.rows.clone(), run.time_span()));
     let has_runs_to_merge = state.push_run(table, run);
     // This comes after the rows are visible, so that a continuous query which takes the arrival also reads them.
+    if let Some((rows, bounds)) = written {
+        state
+            .source_changes
+            .record_write(table, &rows.times, bounds);
+    }
     if let Some(arrival) = arrival {
         state.replication.record_arrival(table.name(), arrival);
     }

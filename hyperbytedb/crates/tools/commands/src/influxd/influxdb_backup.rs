@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use super::restore::RestoreRequest;
 use super::target::NodeTarget;
-use crate::restore::warn_of_subscription;
+use crate::restore::{restore_continuous_query, warn_of_subscription};
 
 const SUPERSEDED_MESSAGE: &str = "the skipped archives have points that a later backup lacks. If that is a full \
     backup, the points had been deleted and the restore is complete. If it was made with -since, \
@@ -135,7 +135,7 @@ fn restore_queries(request: &RestoreRequest<'_>, database: &Database) -> Result<
     let mut session = request.node.connection()?.session()?;
     for query in &database.continuous_queries {
         match request.new_name {
-            None => import::execute(&mut session, &query.query)?,
+            None => restore_continuous_query(&mut session, &query.query)?,
             // The text of the query contains the old database name.
             Some(_) => warn(&format!("not restored: {}", query.query)),
         }

@@ -4,7 +4,7 @@ use std::fs;
 
 use api_types::{BucketBody, BucketList};
 use bytes::Bytes;
-use client::connection::{Connection, HttpSession};
+use client::connection::{Connection, ConnectionError, HttpSession};
 use client::output::{CommandError, PartialFailure, format_count, print, warn};
 use client::retry::{RepeatableRequest, Repetition};
 use client::rows::query_rows;
@@ -95,7 +95,7 @@ pub(crate) fn write_database(
 
     for query in &source_database.continuous_queries {
         match new_name {
-            None => import::execute(&mut session, &query.text)?,
+            None => restore_continuous_query(&mut session, &query.text)?,
             // The text of the query contains the old database name.
             Some(_) => warn(&format!("not restored: {}", query.text)),
         }
@@ -233,6 +233,21 @@ pub(super) fn label_buckets(
             bucket.description(),
         )
     })
+}
+
+/// A node refuses a query whose intervals outlast its points, and advises a longer policy. InfluxDB and earlier releases
+/// accept such a query, and it must not keep the rest of their backups from being restored.
+pub(crate) fn restore_continuous_query(
+    session: &mut HttpSession,
+    statement: &str,
+) -> Result<(), ConnectionError> {
+    match import::execute(session, statement) {
+        Err(ConnectionError::Rejected(reason)) if reason.contains("ALTER RETENTION POLICY") => {
+            warn(&format!("not restored: {reason}"));
+            Ok(())
+        }
+        result => result,
+    }
 }
 
 /// Subscriptions are not restored, because a restored copy would forward its writes to the original's destinations.

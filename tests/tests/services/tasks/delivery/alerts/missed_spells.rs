@@ -1,11 +1,11 @@
-//! Spells whose points reach the leader only after the runs that needed them.
+//! Spells whose points arrive only after the runs that needed them.
 
 use std::time::{Duration, SystemTime};
 
 use process_tests::wait;
 
 use super::super::{TIMEOUT, cluster_allowing};
-use super::clocked::scheduled;
+use super::clocked::{ClockedSite, scheduled};
 use super::{Api, HOT, Inbox, sending, store_webhook, text, texts};
 
 /// An alert waits for a silent member for half a minute.
@@ -91,4 +91,47 @@ fn spell_that_only_a_silent_member_had_is_reported_once_with_its_times_and_no_ot
     });
     let counts = ["missed", "seen", "lasting", "brief"].map(|room| lines_about(&inbox, room).len());
     assert_eq!(counts, [2, 2, 1, 0], "{:?}", texts(&inbox));
+}
+
+#[test]
+fn spell_in_a_late_batch_is_reported_once_despite_a_restart_and_although_it_is_written_again() {
+    let site = ClockedSite::start();
+    let task = site.create("every: 10m", HOT);
+    site.write_at("m,room=a v=20", 2);
+    site.pass(30);
+    site.wait_for_run(&task, "00:30");
+    let write_batch = |site: &ClockedSite| {
+        site.write_at("m,room=a v=35", 12);
+        site.write_at("m,room=a v=20", 13);
+    };
+
+    write_batch(&site);
+    let site = site.restart_at(50);
+    site.wait_for_run(&task, "00:50");
+    assert_eq!(site.words(), ["FIRING", "OK"]);
+
+    write_batch(&site);
+    site.pass(70);
+    site.wait_for_run(&task, "01:10");
+    assert_eq!(site.words(), ["FIRING", "OK"]);
+}
+
+#[test]
+fn spell_of_a_sensor_that_always_lags_is_reported_once() {
+    let site = ClockedSite::start();
+    let task = site.create("every: 10m", HOT);
+    site.pass(30);
+    site.wait_for_run(&task, "00:30");
+
+    for (value, minute, run, time) in [
+        (35, 12, 40, "00:40"),
+        (20, 21, 50, "00:50"),
+        (20, 13, 60, "01:00"),
+    ] {
+        site.write_at(&format!("m,room=a v={value}"), minute);
+        site.pass(run);
+        site.wait_for_run(&task, time);
+    }
+
+    assert_eq!(site.words(), ["FIRING", "OK"]);
 }

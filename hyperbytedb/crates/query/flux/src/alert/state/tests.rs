@@ -45,6 +45,7 @@ fn observe(subject: &str, level: Level) -> Option<Observation> {
         ends: level == Level::Low,
         value: "1".into(),
         missed: None,
+        late_hit_ns: None,
     })
 }
 

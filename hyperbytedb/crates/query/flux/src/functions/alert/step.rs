@@ -114,7 +114,7 @@ impl Step {
             };
             let mut reported = store.read_episodes(look_back.history_from_ns())?;
             previous.add_episodes(&mut reported, run.settings.now_ns);
-            subjects.find_missed_spells(look_back, &reported);
+            subjects.find_missed_spells(look_back, &reported, run.settings.now_ns);
         }
 
         let warning = if subjects.is_always_null() {

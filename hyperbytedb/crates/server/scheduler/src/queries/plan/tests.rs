@@ -30,6 +30,7 @@ fn minutely(last_run: Option<i64>) -> RunCandidate {
         failures: 0,
         source_duration_ns: i64::MAX,
         retained_since: i64::MIN,
+        kept_since: i64::MAX / 2,
         expired_before: i64::MIN,
     }
 }
@@ -157,6 +158,21 @@ fn partly_expired_intervals_are_not_recomputed() {
         Some(0..DAY),
         "as in InfluxDB, since the interval is never complete"
     );
+}
+
+#[test]
+fn late_first_run_reads_the_points_that_were_kept_for_it_but_a_repeat_does_not() {
+    let mut query = RunCandidate {
+        retained_since: 17 * HOUR,
+        kept_since: 0,
+        source_duration_ns: 3 * HOUR,
+        ..minutely(Some(HOUR))
+    };
+    query.schedule.resample_for = Some(Period::Fixed(HOUR));
+
+    let run = single_run(query, 20 * HOUR).unwrap();
+
+    assert_eq!((run.times, run.skipped), (Some(HOUR..20 * HOUR), None));
 }
 
 fn nanoseconds(time: &str) -> i64 {

@@ -3,6 +3,8 @@
 //! An alert waits only briefly for a member that cannot deliver, or one such member would silence all alerts. Its runs
 //! cannot be repeated either, because they would send old news. So its next run of the schedule looks back instead.
 
+use storage::WrittenTimes;
+
 /// Due times, in nanoseconds since 1970.
 #[derive(Default)]
 pub(super) struct UnseenRuns {
@@ -10,11 +12,21 @@ pub(super) struct UnseenRuns {
     waiting_ns: Option<i64>,
     /// The same, for the run in progress, which looks back at them.
     running_ns: Option<i64>,
+    /// The late writes of clients, by which a restarted node finds these runs again.
+    writes: WrittenTimes,
 }
 
 impl UnseenRuns {
     pub fn add(&mut self, after_ns: i64) {
         self.waiting_ns = Some(self.waiting_ns.map_or(after_ns, |ns| ns.min(after_ns)));
+    }
+
+    pub fn add_writes(&mut self, writes: &WrittenTimes) {
+        self.writes.merge(writes);
+    }
+
+    pub fn writes(&self) -> &WrittenTimes {
+        &self.writes
     }
 
     pub fn earliest_ns(&self) -> Option<i64> {
@@ -37,6 +49,9 @@ impl UnseenRuns {
     pub fn end_run(&mut self, has_looked: bool) {
         if let Some(after_ns) = self.running_ns.take().filter(|_| !has_looked) {
             self.add(after_ns);
+        }
+        if self.waiting_ns.is_none() {
+            self.writes = WrittenTimes::default();
         }
     }
 }

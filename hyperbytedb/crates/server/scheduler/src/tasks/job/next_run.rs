@@ -75,7 +75,10 @@ impl TaskJob {
         let (scheduled_for_ns, cause) = if let Some(repeat_ns) = self.next_repeat_ns(round) {
             (
                 repeat_ns,
-                RunCause::LatePoints(self.repeating.as_ref()?.arrivals.clone()),
+                RunCause::LatePoints {
+                    runs: Box::new(self.repeating.clone()?),
+                    due_ns: self.due_ns(repeat_ns),
+                },
             )
         } else {
             let newest_ns = self.ready_ns(round)?.saturating_sub(self.offset_ns);
@@ -115,7 +118,7 @@ impl TaskJob {
     }
 
     /// Older runs of an alert would only delay the news of the present.
-    fn catch_up_ns(&self, round: &PlanningRound<'_>) -> i64 {
+    pub(super) fn catch_up_ns(&self, round: &PlanningRound<'_>) -> i64 {
         if !self.features.alerts {
             return round.catch_up_ns;
         }

@@ -528,8 +528,7 @@ const METRICS: &[Metric] = &[
     counter(names::CQ_ERRORS, "Failed runs of continuous queries."),
     counter(
         names::CQ_SKIPPED,
-        "Time intervals skipped by continuous queries. An interval is skipped if it is older than \
-         `continuous_queries.catch_up_max` or its points no longer exist.",
+        "Time intervals skipped by continuous queries. An interval is skipped if its points have expired.",
     ),
     gauge(names::CQ_RUNNING, "Continuous queries in progress."),
     gauge(

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use flux::{MEASUREMENT, Points, Predicate, Read};
-use storage::{PolicyName, Schema, TableName, TimeSpan};
+use storage::{PastDelete, PolicyName, Schema, TableName, TimeSpan};
 
 #[derive(Debug, Default)]
 pub struct Footprint {
@@ -22,6 +22,12 @@ struct BucketRead {
     /// Tests only `_measurement`.
     measurements: Predicate,
     times: TimeSpan,
+}
+
+impl BucketRead {
+    fn selects(&self, measurement: &str) -> bool {
+        self.measurements.with_tags(|_| Some(measurement)) != Predicate::Constant(false)
+    }
 }
 
 /// Leaves out all tests but those of the measurement. A predicate has no negation, so the result selects no less.
@@ -79,10 +85,7 @@ impl Footprint {
         let reads = self.reads.iter().filter(move |read| {
             read.database == table.database
                 && read.policy == table.policy
-                && read
-                    .measurements
-                    .with_tags(|_| Some(table.measurement.as_str()))
-                    != Predicate::Constant(false)
+                && read.selects(&table.measurement)
         });
         reads.map(|read| read.times)
     }
@@ -102,6 +105,16 @@ impl Footprint {
     #[must_use]
     pub fn reads_its_results(&self) -> bool {
         (self.writes.keys()).any(|table| self.read_times(table).next().is_some())
+    }
+
+    /// Returns true if a delete may have taken points from what this run reads, or from what a later one does.
+    #[must_use]
+    pub fn is_at_or_before(&self, delete: &PastDelete) -> bool {
+        self.reads.iter().any(|read| {
+            delete.concerns(&read.database, &read.policy, None)
+                && (delete.measurement.as_ref()).is_none_or(|name| read.selects(name))
+                && read.times.first <= delete.times.last
+        })
     }
 
     /// Returns true if a range begins so early that some of its points may have expired.

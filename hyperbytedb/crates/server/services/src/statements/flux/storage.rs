@@ -317,6 +317,7 @@ impl Storage for NodeStorage<'_> {
 
         let batch = to_batch(points).map_err(to_flux)?;
         let mut destination = WriteDestination::pinned(bucket.database, Some(bucket.policy));
+        destination.options.is_job_result = self.task.is_some();
         destination.scheduled = self
             .task
             .and_then(|task| task.footprint.lock().read_from_ns())

@@ -1,0 +1,125 @@
+//! Where and when points were deleted. A tombstone is soon discarded, but a repeated run must still know that its
+//! sources have lost points.
+
+use points::TimeSpan;
+use serde::{Deserialize, Serialize};
+
+use super::kind::RecordKind;
+use super::{Catalog, CatalogTransaction, decode};
+use crate::error::Result;
+
+const MAX_DELETES: usize = 64;
+
+/// One or more deletes, drops or removals of a correction.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PastDelete {
+    pub database: String,
+    /// `None` if it may concern any policy.
+    pub policy: Option<String>,
+    /// `None` if it may concern any measurement.
+    pub measurement: Option<String>,
+    /// The times of the points.
+    pub times: TimeSpan,
+    /// When the last of them took place, in nanoseconds since 1970.
+    pub at_ns: i64,
+}
+
+impl PastDelete {
+    /// Returns true if it may have removed points of a measurement; of any measurement for `None`.
+    #[must_use]
+    pub fn concerns(&self, database: &str, policy: &str, measurement: Option<&str>) -> bool {
+        let measurements = self.measurement.as_deref().zip(measurement);
+        self.database == database
+            && self.policy.as_ref().is_none_or(|own| own == policy)
+            && measurements.is_none_or(|(own, other)| own == other)
+    }
+
+    /// Widens it, so that it also stands for another delete in its database.
+    fn absorb(&mut self, other: &Self) {
+        self.policy
+            .take_if(|own| Some(&*own) != other.policy.as_ref());
+        self.measurement
+            .take_if(|own| Some(&*own) != other.measurement.as_ref());
+        self.times = self.times.hull(other.times);
+        self.at_ns = self.at_ns.max(other.at_ns);
+    }
+}
+
+/// A bounded list with stored names, oldest first. The oldest deletes become less exact to make room.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub(crate) struct PastDeletes(Vec<PastDelete>);
+
+impl PastDeletes {
+    pub fn as_slice(&self) -> &[PastDelete] {
+        &self.0
+    }
+
+    pub fn add(&mut self, new: PastDelete) {
+        let deletes = &mut self.0;
+        deletes.retain(|old| {
+            let mut widened = new.clone();
+            widened.absorb(old);
+            widened != new
+        });
+        deletes.push(new);
+        if deletes.len() <= MAX_DELETES {
+            return;
+        }
+
+        let pair = (1..deletes.len()).find_map(|later| {
+            let is_alike = |old: &PastDelete| old.database == deletes[later].database;
+            Some((deletes[..later].iter().position(is_alike)?, later))
+        });
+        match pair {
+            Some((earlier, later)) => {
+                let absorbed = deletes.remove(earlier);
+                deletes[later - 1].absorb(&absorbed);
+            }
+            None => drop(deletes.remove(0)),
+        }
+    }
+}
+
+impl Catalog {
+    pub(crate) fn past_deletes(&self) -> Result<PastDeletes> {
+        match self.kv.get(&RecordKind::PastDeletes.key())? {
+            Some(value) => decode("the past deletes", &value),
+            None => Ok(PastDeletes::default()),
+        }
+    }
+}
+
+impl CatalogTransaction {
+    pub(crate) fn put_past_deletes(&mut self, deletes: &PastDeletes) {
+        self.put(RecordKind::PastDeletes.key(), deletes);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_deletes_take_bounded_room_and_none_is_forgotten() {
+        let delete = |number: i64| PastDelete {
+            database: format!("d{}", number % 3),
+            policy: Some("p".into()),
+            measurement: Some(format!("m{number}")),
+            times: TimeSpan::new(number, number),
+            at_ns: number,
+        };
+        let mut deletes = PastDeletes::default();
+
+        (0..500).for_each(|number| deletes.add(delete(number)));
+
+        assert_eq!(deletes.as_slice().len(), MAX_DELETES);
+        assert_eq!(deletes.as_slice().last(), Some(&delete(499)));
+        for old in (0..500).map(delete) {
+            assert!(deletes.as_slice().iter().any(|kept| {
+                kept.concerns(&old.database, "p", old.measurement.as_deref())
+                    && kept.times.covers(old.times)
+                    && kept.at_ns >= old.at_ns
+            }));
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! What the scheduler asks about the sources of its jobs, and tells the engine of them.
+
+use points::TimeSpan;
+
+use crate::catalog::CatalogTransaction;
+use crate::catalog::database::Policy;
+use crate::catalog::past_deletes::PastDelete;
+use crate::catalog::written_times::{UnsettledWrites, WrittenTimes};
+use crate::engine::Engine;
+use crate::error::Result;
+use crate::table::schema::Schema;
+
+impl Engine {
+    /// Returns a position of the WAL, and the times that clients have written since the last call, at least up to that
+    /// position. Until they are settled, the first call after a restart returns them again.
+    ///
+    /// The writes of corrections, merges and migrations do not count, nor do the results of this node's jobs.
+    #[must_use]
+    pub fn take_writes(&self) -> (u64, WrittenTimes) {
+        let position = self.state.positions_sender.borrow().visible;
+        (position, self.state.source_changes.take(position))
+    }
+
+    /// Settles the writes that were taken up to `position`, apart from `late`. That is stored if `late` has changed, or
+    /// if `must_store` is set. A power failure may undo it, which only makes runs repeat.
+    ///
+    /// # Errors
+    /// When the catalog cannot be written.
+    pub fn settle_writes(&self, position: u64, late: WrittenTimes, must_store: bool) -> Result<()> {
+        let state = &self.state;
+        if !state.source_changes.settle(position, &late) && !must_store {
+            return Ok(());
+        }
+
+        let positions = state.positions.lock();
+        let writes = if position < positions.flushed {
+            // A start would not replay all later writes.
+            state.source_changes.unsettled(positions.visible)
+        } else {
+            UnsettledWrites {
+                position,
+                times: late,
+            }
+        };
+        let mut transaction = CatalogTransaction::default();
+        transaction.put_unsettled_writes(writes);
+        state.catalog.commit_without_sync(transaction)
+    }
+
+    /// The deletes since the node has had jobs, with current names. The creation of a policy counts as one, because
+    /// it may have replaced a dropped policy.
+    #[must_use]
+    pub fn past_deletes(&self) -> Vec<PastDelete> {
+        let stored = self.state.source_changes.deletes.lock().clone();
+        self.with_schema(|schema| {
+            let deletes = stored.as_slice().iter();
+            let mut deletes: Vec<_> = deletes
+                .filter_map(|delete| with_current_names(delete, schema))
+                .collect();
+            for database in schema.databases.values() {
+                deletes.extend(database.policies.iter().map(|policy| PastDelete {
+                    database: database.name.clone(),
+                    policy: Some(policy.name.clone()),
+                    measurement: None,
+                    times: TimeSpan::ALL,
+                    at_ns: policy.created.max(database.created).time_ns(),
+                }));
+            }
+            deletes
+        })
+    }
+
+    /// Keeps the expired points of each policy from a time on, for at most [`crate::MAX_KEPT_FOR_RUNS_NS`]. Only
+    /// continuous queries can read them. This replaces the previous call, and lasts until the process ends.
+    pub fn keep_for_first_runs(&self, needs: &[(Policy, i64)]) {
+        self.state.retention.keep_for_first_runs(needs);
+    }
+
+    /// Like [`Engine::retained_since`], but with the points that are kept for first runs. Those may be incomplete, if
+    /// they had expired before a query needed them.
+    #[must_use]
+    pub fn kept_since(&self, policy: &Policy) -> i64 {
+        self.state.kept_since(policy, self.now_ns())
+    }
+}
+
+/// Returns `None` if the database is gone.
+fn with_current_names(delete: &PastDelete, schema: &Schema) -> Option<PastDelete> {
+    let database = schema.stored_database(&delete.database)?;
+    let current_name = |stored: &String| {
+        let mut tables = schema.stored_tables(&delete.database);
+        let table = tables.find(|table| table.stored_name.measurement == *stored);
+        table.map_or_else(|| stored.clone(), |table| table.name().measurement.clone())
+    };
+    Some(PastDelete {
+        database: database.name.clone(),
+        measurement: delete.measurement.as_ref().map(current_name),
+        ..delete.clone()
+    })
+}

@@ -1,0 +1,337 @@
+//! Continuous queries and tasks include the points that a client writes behind their runs. The test sets the clock, and
+//! minutes count from the next midnight.
+
+mod model;
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use process_tests::clock::{FakeClock, second_ahead};
+use process_tests::{Client, Node, Sandbox, wait};
+use serde_json::{Value, json};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const MINUTE_NS: i64 = 60_000_000_000;
+const DAY: i64 = 24 * 60;
+
+/// A node with the database `d`, whose clock shows `minute`.
+struct Site {
+    node: Node,
+    sandbox: Sandbox,
+    clock: FakeClock,
+    midnight_ns: i64,
+    minute: i64,
+}
+
+impl Site {
+    fn start() -> Self {
+        let mut sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"20ms\"");
+        let clock = FakeClock::install(&mut sandbox);
+        // The node would otherwise take up to a second to see each new minute.
+        sandbox.launcher.push("FAKETIME_NO_CACHE=1".to_owned());
+        let midnight = Duration::from_secs(second_ahead().as_secs().next_multiple_of(86_400));
+        clock.pass(midnight);
+
+        let node = sandbox.start();
+        node.client().run("CREATE DATABASE d");
+        Self {
+            node,
+            sandbox,
+            clock,
+            midnight_ns: midnight.as_nanos().try_into().unwrap(),
+            minute: 0,
+        }
+    }
+
+    fn client(&self) -> &Client {
+        self.node.client()
+    }
+
+    fn time_ns(&self, minute: i64) -> i64 {
+        self.midnight_ns + minute * MINUTE_NS
+    }
+
+    fn set_clock(&mut self, minute: i64) {
+        self.minute = minute;
+        let time = Duration::from_nanos(self.time_ns(minute).unsigned_abs());
+        self.clock.pass(time);
+    }
+
+    fn restart_at(mut self, minute: i64) -> Self {
+        self.node.signal("KILL");
+        self.set_clock(minute);
+        self.node.kill();
+        self.node = self.sandbox.start();
+        self
+    }
+
+    fn create_query(&self, name: &str, select: &str) {
+        let statement = format!("CREATE CONTINUOUS QUERY {name} ON d BEGIN {select} END");
+        self.client().run(&statement);
+        self.wait_for_queries();
+    }
+
+    /// Creates a task that applies `steps` to `source`, and stores the result in `target`. Returns its path.
+    fn create_task(&self, source: &str, range: &str, steps: &str, target: &str) -> String {
+        let flux = format!(
+            r#"import "date"
+            option task = {{name: "{target}", every: 10m}}
+            from(bucket: "d") |> range(start: {range}) |> filter(fn: (r) => r._measurement == "{source}") |> {steps}
+              |> set(key: "_measurement", value: "{target}") |> to(bucket: "d")"#
+        );
+        let body = json!({ "flux": flux }).to_string();
+        let reply = self
+            .client()
+            .send("POST", "/api/v2/tasks", &[], body)
+            .unwrap();
+        assert_eq!(reply.status, 201, "{}", reply.text());
+        reply.json()["links"]["self"].as_str().unwrap().to_owned()
+    }
+
+    fn statuses(&self) -> Vec<Value> {
+        let list = self.client().get("/api/v1/continuous_queries").json();
+        list["continuous_queries"].as_array().unwrap().clone()
+    }
+
+    /// Waits until each continuous query has made the runs that are due.
+    fn wait_for_queries(&self) {
+        let now_ns = i128::from(self.time_ns(self.minute));
+        wait::eventually(TIMEOUT, || {
+            for query in self.statuses() {
+                let next_run: Timestamp = query["next_run"].as_str().unwrap().parse().unwrap();
+                let has_run = query["last_run"].is_string() && next_run.as_nanosecond() > now_ns;
+                assert!(has_run, "{query}");
+            }
+        });
+    }
+
+    fn pass(&mut self, minute: i64) {
+        self.set_clock(minute);
+        self.wait_for_queries();
+    }
+
+    /// Writes lines that have no time, each at its minute.
+    fn write(&self, points: &[(&str, i64)]) {
+        let lines: Vec<String> = points
+            .iter()
+            .map(|(line, minute)| format!("{line} {}", self.time_ns(*minute)))
+            .collect();
+        self.client().write("d", &lines.join("\n"));
+    }
+
+    /// The rows of a statement, with minutes in place of their times.
+    fn rows(&self, statement: &str) -> Value {
+        let mut rows = self.client().rows("d", statement);
+        for row in &mut rows {
+            row[0] = json!((row[0].as_i64().unwrap() - self.midnight_ns) / MINUTE_NS);
+        }
+        json!(rows)
+    }
+
+    /// Lets minutes pass until a statement has these rows.
+    #[track_caller]
+    fn await_rows(&mut self, statement: &str, expected: &Value) {
+        let last_minute = self.minute + 8 * 60;
+        let has_rows = wait::within(TIMEOUT, || {
+            let has_rows = self.rows(statement) == *expected;
+            if !has_rows && self.minute < last_minute {
+                self.set_clock(self.minute + 1);
+            }
+            has_rows.then_some(())
+        });
+        assert!(
+            has_rows.is_some(),
+            "{statement}: {} instead of {expected}",
+            self.rows(statement)
+        );
+    }
+}
+
+const SUMS: &str = "SELECT sum(v) AS v INTO total FROM m GROUP BY time(10m)";
+const TOTALS: &str = "SELECT v FROM total";
+const TASK_SUMS: &str =
+    r#"aggregateWindow(every: 10m, fn: sum, timeSrc: "_start", createEmpty: false)"#;
+
+#[test]
+fn late_point_is_counted_although_the_node_is_killed_before_the_repeat_with_or_without_a_flush() {
+    let mut site = Site::start();
+    site.create_query("q", SUMS);
+    site.write(&[("m v=1", 1), ("m v=1", 11)]);
+    site.pass(20);
+
+    site.write(&[("m v=20", 2)]);
+    site.client().flush();
+    site.write(&[("m v=300", 12)]);
+    let mut site = site.restart_at(20).restart_at(20);
+
+    site.await_rows(TOTALS, &json!([[0, 21], [10, 301]]));
+}
+
+#[test]
+fn punctual_points_cost_no_repeat_and_a_late_batch_costs_one() {
+    let mut site = Site::start();
+    site.create_query("q", SUMS);
+    let runs = |site: &Site| site.client().statistic("cq", "queryOk");
+    for minute in [0, 10, 20] {
+        site.pass(minute + 5);
+        site.write(&[("m v=1", minute + 5)]);
+    }
+    site.pass(30);
+    site.pass(39);
+    assert_eq!(runs(&site), 3);
+
+    site.write(&[("m v=20", 1), ("m v=20", 21)]);
+    site.await_rows(TOTALS, &json!([[0, 21], [10, 1], [20, 21]]));
+    site.pass(site.minute + 1);
+    wait::eventually(TIMEOUT, || assert!(runs(&site) >= 4));
+    assert!(runs(&site) <= site.minute.unsigned_abs() / 10 + 1);
+}
+
+#[test]
+fn repeat_keeps_a_result_whose_source_has_had_a_delete_or_that_is_too_old() {
+    let mut site = Site::start();
+    site.write(&[("m v=1", -5)]);
+    site.create_query("q", SUMS);
+    site.write(&[("m v=1", 1)]);
+    site.pass(DAY - 60);
+    site.write(&[("m v=1", DAY + 1), ("m v=2", DAY + 2), ("m v=1", DAY + 11)]);
+    site.pass(DAY + 20);
+    let delete = format!("DELETE FROM m WHERE time = {}", site.time_ns(DAY + 2));
+    let _deleted = site.client().query("d", &delete);
+    let mut site = site.restart_at(DAY + 21);
+
+    site.write(&[-4, 2, DAY + 3, DAY + 12].map(|minute| ("m v=20", minute)));
+
+    site.await_rows(TOTALS, &json!([[0, 1], [DAY, 3], [DAY + 10, 21]]));
+}
+
+#[test]
+fn repeat_of_top_removes_only_its_own_earlier_values() {
+    let mut site = Site::start();
+    site.create_query(
+        "q",
+        "SELECT top(v, host, 2) AS v INTO best FROM m GROUP BY time(10m), dc",
+    );
+    site.write(&[
+        ("m,dc=x,host=a v=1", 1),
+        ("m,dc=x,host=b v=2", 2),
+        ("best,dc=x,host=a note=7", 1),
+        ("best,dc=other,host=a v=8", 4),
+    ]);
+    site.pass(10);
+
+    site.write(&[("m,dc=x,host=c v=3", 3)]);
+
+    let expected = json!([
+        [1, "a", null, 7],
+        [2, "b", 2, null],
+        [3, "c", 3, null],
+        [4, "a", 8, null]
+    ]);
+    site.await_rows("SELECT host, v, note FROM best", &expected);
+}
+
+#[test]
+fn queries_that_read_each_other_or_themselves_do_not_add_up_their_own_results() {
+    let mut site = Site::start();
+    site.create_query(
+        "there",
+        "SELECT sum(v) AS v INTO b FROM a GROUP BY time(10m)",
+    );
+    site.create_query(
+        "back",
+        "SELECT sum(v) AS v INTO a FROM b GROUP BY time(10m)",
+    );
+    site.create_query(
+        "own",
+        "SELECT sum(v) AS v INTO own FROM own GROUP BY time(10m)",
+    );
+    site.create_query("q", SUMS);
+    site.pass(10);
+
+    site.write(&[("a v=1", 1), ("own v=1", 1)]);
+    site.await_rows("SELECT v FROM a", &json!([[0, 1], [1, 1]]));
+    for value in 1..=3 {
+        site.write(&[(&format!("m v={value}"), 1)]);
+        site.await_rows(TOTALS, &json!([[0, value]]));
+    }
+
+    assert_eq!(site.rows("SELECT v FROM b"), json!([[0, 1]]));
+    assert_eq!(site.rows("SELECT v FROM own"), json!([[1, 1]]));
+}
+
+#[test]
+fn task_whose_runs_share_a_point_ends_with_the_result_of_its_newest_run() {
+    let mut site = Site::start();
+    let at_midnight =
+        "sum() |> map(fn: (r) => ({r with _time: date.truncate(t: now(), unit: 1d)}))";
+    site.create_task("m", "-10m", at_midnight, "latest");
+    site.create_task("m", "-10m", TASK_SUMS, "total");
+    site.write(&[("m v=1", 1), ("m v=4", 31)]);
+    site.set_clock(40);
+    site.await_rows("SELECT v FROM latest", &json!([[0, 4]]));
+    site.await_rows(TOTALS, &json!([[0, 1], [30, 4]]));
+
+    site.write(&[("m v=20", 2)]);
+
+    site.await_rows(TOTALS, &json!([[0, 21], [30, 4]]));
+    site.write(&[("m v=300", 3)]);
+    site.await_rows(TOTALS, &json!([[0, 321], [30, 4]]));
+    site.await_rows("SELECT v FROM latest", &json!([[0, 4]]));
+}
+
+#[test]
+fn interval_before_an_outage_of_three_days_is_computed_along_a_chain() {
+    let mut site = Site::start();
+    site.create_query("q", SUMS);
+    site.create_query(
+        "days",
+        "SELECT sum(v) AS v INTO daily FROM total GROUP BY time(1d)",
+    );
+    site.write(&[("m v=1", 1)]);
+
+    site = site.restart_at(3 * DAY + 5);
+
+    wait::eventually(TIMEOUT, || {
+        assert_eq!(site.rows("SELECT v FROM daily"), json!([[0, 1]]));
+    });
+}
+
+#[test]
+fn interval_that_outlasts_its_policy_by_two_days_is_whole_and_a_longer_one_is_refused_with_advice()
+{
+    let mut site = Site::start();
+    let client = site.client().clone();
+    client.run(
+        "CREATE RETENTION POLICY raw ON d DURATION 2d REPLICATION 1 SHARD DURATION 1d DEFAULT",
+    );
+    let offset = site.midnight_ns % (4 * DAY * MINUTE_NS);
+    let select = |days: i64| {
+        format!("SELECT sum(v) AS v INTO autogen.total FROM m GROUP BY time({days}d, {offset}ns)")
+    };
+    site.create_query("q", &select(4));
+    site.write(&[("m v=1", 1), ("m v=20", 3 * DAY)]);
+    client.flush();
+
+    site.pass(4 * DAY);
+    assert_eq!(site.rows("SELECT v FROM autogen.total"), json!([[0, 21]]));
+    assert_eq!(site.rows("SELECT v FROM m"), json!([[3 * DAY, 20]]));
+
+    let longer = format!(
+        "CREATE CONTINUOUS QUERY longer ON d BEGIN {} END",
+        select(5)
+    );
+    let refusal = client.query_error("d", &longer);
+    let advice = &refusal[refusal.find("ALTER").unwrap()..];
+    client.run(advice);
+    client.run(&longer);
+
+    client.run("ALTER RETENTION POLICY raw ON d DURATION 2d");
+    client.run(&longer);
+    let warnings: Vec<Value> = site
+        .statuses()
+        .iter()
+        .map(|query| query["warning"].clone())
+        .collect();
+    assert_eq!(warnings, [Value::Null, json!(refusal)]);
+}
