@@ -184,3 +184,26 @@ fn member_that_runs_alone_runs_no_jobs_and_says_so() {
     cluster.nodes[0].start();
     cluster.wait_for_count(TOTAL, 1);
 }
+
+#[test]
+fn late_point_at_a_follower_replaces_the_top_value_on_all_members_although_the_leader_restarts() {
+    let mut cluster = Cluster::new(3);
+    cluster.set("cluster", "heartbeat_interval_secs", "1");
+    cluster.set("continuous_queries", "run_interval", "\"200ms\"");
+    let mut cluster = start_with_points(cluster);
+    let leader = cluster.leader();
+    let follower = (leader + 1) % 3;
+    let select = "SELECT top(v, 1) AS n INTO rollup FROM live GROUP BY time(1s)";
+    let create = format!("CREATE CONTINUOUS QUERY q ON d BEGIN {select} END");
+    cluster.change_schema(leader, "d", &create);
+    let second = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() + 1;
+    let line = |value: u32| format!("live v={value} {second}00000000{value}");
+    cluster.client(leader).write("d", &line(1));
+    cluster.wait_for_count(TOTAL, 1);
+
+    cluster.nodes[leader].kill();
+    cluster.client(follower).write("d", &line(5));
+    cluster.nodes[leader].start();
+
+    cluster.wait_for_count(TOTAL, 5);
+}

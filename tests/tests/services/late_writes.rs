@@ -25,7 +25,7 @@ struct Site {
 
 impl Site {
     fn start() -> Self {
-        let mut sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"20ms\"");
+        let mut sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
         let clock = FakeClock::install(&mut sandbox);
         // The node would otherwise take up to a second to see each new minute.
         sandbox.launcher.push("FAKETIME_NO_CACHE=1".to_owned());

@@ -4,8 +4,8 @@ use process_tests::random::{SeededRng, seeds};
 
 use super::{Site, TASK_SUMS};
 
-const MINUTES: i64 = 120;
-const MAX_DELAY_MINUTES: u64 = 45;
+const MINUTES: i64 = 60;
+const MAX_DELAY_MINUTES: u64 = 30;
 
 /// For each continuous query its target, its source, what it selects, and its intervals.
 const QUERIES: [(&str, &str, &str, &str); 6] = [

@@ -198,36 +198,46 @@ impl WriteInboxes {
     }
 }
 
-/// The writes that a member keeps while it is not the leader.
+/// The writes that a member keeps while it is not the leader. They stay unsettled in the engine, so a restart finds them too.
 #[derive(Default)]
 pub struct Standby {
-    /// Those up to `older_until_ns`.
+    /// The position of the WAL up to which the leader has dealt with them.
+    settled_position: u64,
+    /// Those up to `older_position`, which the WAL had reached at `older_until_ns`.
     older: WrittenTimes,
+    older_position: u64,
     older_until_ns: i64,
     newer: WrittenTimes,
 }
 
 impl Standby {
-    fn all(&self) -> WrittenTimes {
-        let mut all = self.older.clone();
-        all.merge(&self.newer);
-        all
+    fn into_times(mut self) -> WrittenTimes {
+        self.older.merge(&self.newer);
+        self.older
     }
 
     /// Keeps the new writes and those of the jobs, and forgets those that the leader has dealt with.
     pub fn follow<J: Job>(&mut self, jobs: &JobTable<J>, inboxes: &WriteInboxes, engine: &Engine) {
-        if engine.runs_settled_ns() > self.older_until_ns.saturating_add(TAKEOVER_MARGIN_NS) {
-            self.older = std::mem::take(&mut self.newer);
-            self.older_until_ns = engine.now_ns();
-        }
-
         let has_jobs = J::HAS_REPEATS && !jobs.entries.is_empty();
         let (position, unread) = inboxes.take(J::NAME, has_jobs, engine);
         for writes in unread.iter().chain([&kept_by_jobs(jobs)]) {
             self.newer.merge(&writes.times);
         }
-        let kept = LateWrites::default().with_times(self.all());
-        inboxes.settle(J::NAME, position, kept, false, engine);
+
+        let mut has_settled = false;
+        if engine.runs_settled_ns() > self.older_until_ns.saturating_add(TAKEOVER_MARGIN_NS) {
+            has_settled = !self.older.is_empty();
+            self.settled_position = std::mem::replace(&mut self.older_position, position);
+            self.older = std::mem::take(&mut self.newer);
+            self.older_until_ns = engine.now_ns();
+        }
+
+        let settled = if has_jobs {
+            self.settled_position
+        } else {
+            position
+        };
+        inboxes.settle(J::NAME, settled, LateWrites::default(), has_settled, engine);
     }
 }
 
@@ -243,7 +253,7 @@ pub fn deliver<J: Job>(
     let has_jobs = J::HAS_REPEATS && !jobs.entries.is_empty();
     let (position, mut unread) = inboxes.take(J::NAME, has_jobs, engine);
     unread.push(LateWrites {
-        times: std::mem::take(standby).all(),
+        times: std::mem::take(standby).into_times(),
         via: BTreeSet::new(),
         since_ns: Some(engine.runs_settled_ns()),
     });

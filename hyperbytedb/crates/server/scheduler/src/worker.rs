@@ -51,7 +51,7 @@ pub struct Scheduler<J: Job> {
     lag_ns: Option<u64>,
     started: Instant,
     first_round: Option<Instant>,
-    /// True if a run has ended since the last planning.
+    /// True if a run that could be repeated has ended since the last planning.
     has_run_ended: bool,
     standby: Standby,
 }
@@ -100,7 +100,7 @@ impl<J: Job> Scheduler<J> {
                     .job
                     .finish(ended.outcome, &entry.attempts, &self.context);
                 entry.attempts.record(verdict);
-                self.has_run_ended = true;
+                self.has_run_ended = J::HAS_REPEATS;
             }
         }
 

@@ -305,6 +305,9 @@ impl Household {
 }
 
 fn backfill_all(client: &Client) {
+    // After an outage, the node may be running backfills of its own.
+    backfill(client, "SHOW BACKFILLS");
+
     let statements = QUERIES.map(|query| format!("BACKFILL CONTINUOUS QUERY {} ON db", query.name));
     for (state, error) in backfill(client, &statements.join(";")) {
         let has_kept_results = error

@@ -389,7 +389,7 @@ impl Job for TaskJob {
         let due_ns = self.due_ns(run.scheduled_for_ns);
         let is_retried = execution.as_ref().is_some_and(Execution::may_succeed_later);
         if matches!(run.cause, RunCause::LatePoints { .. }) && !is_retried {
-            self.pass_repeat(due_ns, needless.as_ref());
+            self.pass_repeat(due_ns, needless);
         }
 
         // The look back may be what makes the run fail, so it gets only one more attempt.

@@ -82,6 +82,9 @@ impl RunsToRepeat {
 
         let end_ns = if self.overwritten.is_empty() {
             newest_ns
+        } else if run.writes.is_empty() {
+            // A run without results does not show whether the next one shares a point with the repeats.
+            return i64::MIN;
         } else {
             newest_ns.saturating_sub(1)
         };

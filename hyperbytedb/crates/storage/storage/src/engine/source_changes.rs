@@ -1,5 +1,7 @@
 //! What the scheduler asks about the sources of its jobs, and tells the engine of them.
 
+use std::sync::atomic::Ordering;
+
 use points::TimeSpan;
 
 use crate::catalog::CatalogTransaction;
@@ -17,8 +19,12 @@ impl Engine {
     /// The writes of corrections, merges and migrations do not count, nor do the results of this node's jobs.
     #[must_use]
     pub fn take_writes(&self) -> (u64, WrittenTimes) {
+        let changes = &self.state.source_changes;
+        let has_jobs = self.with_schema(Schema::has_jobs);
+        changes.has_no_jobs.store(!has_jobs, Ordering::Relaxed);
+
         let position = self.state.positions_sender.borrow().visible;
-        (position, self.state.source_changes.take(position))
+        (position, changes.take(position))
     }
 
     /// Settles the writes that were taken up to `position`, apart from `late`. That is stored if `late` has changed, or

@@ -5,6 +5,7 @@
 //! WAL, so a write adds nothing to the disk. A flush records those that it takes out of the WAL.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
@@ -30,6 +31,8 @@ pub(crate) struct SourceChanges {
     /// Taken before `written_tables` and [`Table::written`].
     ledger: Mutex<WriteLedger>,
     pub deletes: Mutex<PastDeletes>,
+    /// While it is set, a write is recorded only by its bounds, which costs nothing for each row.
+    pub has_no_jobs: AtomicBool,
 }
 
 /// The unsettled writes that have left their tables.
@@ -48,7 +51,11 @@ impl SourceChanges {
     pub fn record_write(&self, table: &Arc<Table>, times: &[i64], bounds: TimeSpan) {
         let mut written = table.written.lock();
         let is_first = written.spans().is_empty();
-        written.add_batch(times, bounds);
+        if self.has_no_jobs.load(Ordering::Relaxed) {
+            written.add(bounds);
+        } else {
+            written.add_batch(times, bounds);
+        }
         drop(written);
 
         if is_first {

@@ -101,8 +101,8 @@ fn spell_in_a_late_batch_is_reported_once_despite_a_restart_and_although_it_is_w
     site.pass(30);
     site.wait_for_run(&task, "00:30");
     let write_batch = |site: &ClockedSite| {
-        site.write_at("m,room=a v=35", 12);
-        site.write_at("m,room=a v=20", 13);
+        site.write_at("m,room=a v=35", 18);
+        site.write_at("m,room=a v=20", 19);
     };
 
     write_batch(&site);
@@ -120,13 +120,14 @@ fn spell_in_a_late_batch_is_reported_once_despite_a_restart_and_although_it_is_w
 fn spell_of_a_sensor_that_always_lags_is_reported_once() {
     let site = ClockedSite::start();
     let task = site.create("every: 10m", HOT);
+    site.write_at("m,room=a v=20", 2);
     site.pass(30);
     site.wait_for_run(&task, "00:30");
 
     for (value, minute, run, time) in [
-        (35, 12, 40, "00:40"),
+        (35, 17, 40, "00:40"),
         (20, 21, 50, "00:50"),
-        (20, 13, 60, "01:00"),
+        (20, 15, 60, "01:00"),
     ] {
         site.write_at(&format!("m,room=a v={value}"), minute);
         site.pass(run);

@@ -69,18 +69,22 @@ impl TaskJob {
     }
 
     /// Goes on after a repeat. `needless` is what the run would have done, if the late points do not concern it.
-    pub(super) fn pass_repeat(&mut self, due_ns: i64, needless: Option<&Footprint>) {
+    pub(super) fn pass_repeat(&mut self, due_ns: i64, needless: Option<Footprint>) {
         let newest_ns = self.progress.map(|progress| progress.completed_ns);
         let Some(repeating) = &mut self.repeating else {
             return;
         };
 
         let leap_ns = needless
+            .as_ref()
             .zip(newest_ns)
             .map_or(i64::MIN, |(run, newest_ns)| {
                 repeating.leap_ns(run, newest_ns)
             });
         repeating.after_ns = due_ns.max(leap_ns.saturating_add(self.offset_ns));
+
+        // After a restart, this spares further trials for the tables that the task does not read.
+        self.footprint = self.footprint.take().or(needless);
     }
 
     /// Tells the other jobs of a run's results, which may be late for them. The state of an alert is no job's source.
