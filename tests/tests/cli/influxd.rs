@@ -226,6 +226,30 @@ fn restore_of_influxdb_accepts_an_emptied_shard_and_a_missing_one_only_on_reques
 }
 
 #[test]
+fn restore_of_influxdb_names_a_query_that_outlasts_its_policy_and_restores_the_others() {
+    let influxdb = InfluxDb::start();
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    influxdb.client().run(
+        "CREATE DATABASE d WITH DURATION 2d;
+         CREATE CONTINUOUS QUERY weeks ON d BEGIN SELECT max(v) INTO w FROM m GROUP BY time(1w) END;
+         CREATE CONTINUOUS QUERY hours ON d BEGIN SELECT max(v) INTO h FROM m GROUP BY time(1h) END",
+    );
+    influxdb.client().write("d", "m v=1");
+    influxdb.back_up(&sandbox.path().join("b"), None);
+
+    let mut restore = influxd(&sandbox, &node, "restore -portable b");
+    let output = restore.output().unwrap();
+
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(output.status.success(), "{printed}");
+    let warning = "not restored: CREATE CONTINUOUS QUERY weeks";
+    assert!(printed.contains(warning), "{printed}");
+    let queries = node.client().rows("", "SHOW CONTINUOUS QUERIES");
+    assert_eq!(queries.len(), 1);
+}
+
+#[test]
 fn restore_of_influxdb_takes_a_colon_as_part_of_the_name() {
     let influxdb = InfluxDb::start();
     let sandbox = Sandbox::new();

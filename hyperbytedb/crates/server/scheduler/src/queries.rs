@@ -161,43 +161,6 @@ impl QueryJob {
         self.repeat = Some(repeat);
     }
 
-    /// Reports the skipped intervals whose points have expired, and backfills the others.
-    fn handle_skipped(&mut self, skipped: Range<i64>, context: &JobContext) {
-        let schedule = &self.definition.schedule;
-        let retention = SourceRetention::new(&self.definition, &context.engine);
-        // While runs are repeated for another member's points, the earlier intervals have their results.
-        let recorded = self.recorded_run(&context.engine);
-        let start = recorded.map_or(skipped.start, |time| schedule.interval_start(time));
-        let start = start.clamp(skipped.start, skipped.end);
-        let readable_from = schedule.first_complete_from(retention.retained_since);
-        let readable_from = readable_from.clamp(start, skipped.end);
-
-        if readable_from < skipped.end {
-            let earlier = self.unfilled.take();
-            self.unfilled = Some(earlier.map_or(readable_from, |times| times.start)..skipped.end);
-            self.fill_outage(context);
-        }
-
-        let expired = start..readable_from;
-        if !expired.is_empty() {
-            let intervals = self.definition.interval_count(&expired);
-            context.statistics.continuous_skipped.add(intervals);
-            tracing::warn!(
-                database = self.id.database,
-                query = self.id.query.name,
-                intervals,
-                "continuous query skipped intervals whose points have expired; GET /api/v1/continuous_queries lists \
-                 their times"
-            );
-            self.skipped = Some(expired);
-        }
-    }
-
-    fn fill_outage(&mut self, context: &JobContext) {
-        self.unfilled
-            .take_if(|times| outage::start_backfill(&self.id, times, context));
-    }
-
     /// Records a scheduled run that will not be retried.
     fn complete(&mut self, run: &PlannedRun, context: &JobContext) {
         if let Some(skipped) = run.skipped.clone() {

@@ -382,6 +382,29 @@ fn continuous_queries_see_all_retained_points() {
     assert_eq!((rows(false), rows(true)), (0, 0));
 }
 
+#[test]
+fn points_stay_hidden_for_a_first_run_that_never_comes_and_go_after_two_days() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = TestNode::open(directory.path(), NOON, |_| {});
+    node.create_policy("day", DAY);
+    node.write("day", "m", "a", NOON - 2 * HOUR);
+    node.write("day", "m", "a", NOON);
+    node.engine.flush().unwrap();
+    let policy = |schema: &storage::Schema| schema.databases["db"].policy(Some("day")).cloned();
+    let policy = node.engine.with_schema(policy).unwrap();
+    node.engine.keep_for_first_runs(&[(policy, NOON)]);
+
+    node.advance(3 * DAY);
+    node.engine.expire().unwrap();
+    assert_eq!(node.file_stats("day"), (Some(NOON), 1));
+    let counts = [false, true].map(|include_expired| node.row_count("day", "m", include_expired));
+    assert_eq!(counts, [0, 1]);
+
+    node.advance(2 * HOUR);
+    node.engine.expire().unwrap();
+    assert_eq!(node.file_stats("day"), (None, 0));
+}
+
 /// A continuous query that is planned just before a partition expires must still be able to read it just afterwards.
 #[test]
 fn continuous_query_keeps_points_during_grace_period() {
