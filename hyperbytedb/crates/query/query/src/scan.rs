@@ -209,12 +209,6 @@ impl Percent {
         let percent = self.value();
         percent > 0.0 && percent <= 100.0
     }
-
-    /// Returns true if the percentile exists for any number of values.
-    #[must_use]
-    pub fn always_has_value(self) -> bool {
-        (50.0..=100.0).contains(&f64::from_bits(self.0))
-    }
 }
 
 impl fmt::Display for Percent {

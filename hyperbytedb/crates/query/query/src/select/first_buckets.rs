@@ -86,7 +86,7 @@ pub fn compute_groups(
 }
 
 /// Returns true if the function has a value in every bucket in which the field has one. A function that follows its series
-/// counts too: its empty buckets never end the output, and it looks before any range by itself.
+/// counts too, because it looks before any range by itself.
 fn always_has_value(function: &ReduceFunction) -> bool {
     matches!(
         function,

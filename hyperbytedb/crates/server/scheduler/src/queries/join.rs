@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 
 use influxql::Reach;
 use influxql::ast::{Expr, Fill, SelectStatement, Source};
-use query::scan::Percent;
 
 use super::schedule::Schedule;
 
@@ -23,25 +22,8 @@ pub fn can_combine_runs(select: &SelectStatement, schedule: &Schedule) -> bool {
     limits == [0; 4]
         && select.sources.iter().all(is_measurement)
         && !select.has_function(|facts| facts.reach == Reach::WholeRange || facts.is_random)
-        && !select
-            .fields
-            .iter()
-            .any(|field| field.expr.any(may_end_output))
         && (!fills_empty_intervals(select)
             || !schedule.covers_earlier_intervals() && has_one_field(select))
-}
-
-/// Returns true for a percentile that an interval with few points lacks. As in InfluxDB, the output may end there.
-fn may_end_output(expr: &Expr) -> bool {
-    let always_has_value = |percent: f64| Percent::new(percent).always_has_value();
-    match expr {
-        Expr::Call { name, args } if name == "percentile" => match args.last() {
-            Some(Expr::Integer(percent)) => !always_has_value(*percent as f64),
-            Some(Expr::Number(percent)) => !always_has_value(*percent),
-            _ => true,
-        },
-        _ => false,
-    }
 }
 
 /// Returns true if the statement can write values for intervals without points.
@@ -109,7 +91,7 @@ mod tests {
             ("sample(v, 2)", false, false),
             ("derivative(mean(v))", false, false),
             ("percentile(v, 95)", true, true),
-            ("percentile(v, 5)", false, false),
+            ("percentile(v, 5)", true, true),
             ("integral(v)", false, false),
             ("increase(v)", true, true),
         ] {
