@@ -232,6 +232,26 @@ fn repeat_of_top_removes_only_its_own_earlier_values() {
 }
 
 #[test]
+fn repeat_of_top_keeps_the_values_of_another_query_in_the_same_field() {
+    let mut site = Site::start();
+    for function in ["top", "bottom"] {
+        let select = format!("SELECT {function}(v, 1) AS v INTO ends FROM m GROUP BY time(10m)");
+        site.create_query(function, &select);
+    }
+    site.create_query("q", SUMS);
+    site.write(&[("m v=1", 1), ("m v=5", 2)]);
+    site.pass(10);
+
+    // By the third sum, both selections have been repeated.
+    for (minute, total) in [(3, 9), (4, 12), (5, 15)] {
+        site.write(&[("m v=3", minute)]);
+        site.await_rows(TOTALS, &json!([[0, total]]));
+    }
+
+    assert_eq!(site.rows("SELECT v FROM ends"), json!([[1, 1], [2, 5]]));
+}
+
+#[test]
 fn queries_that_read_each_other_or_themselves_do_not_add_up_their_own_results() {
     let mut site = Site::start();
     site.create_query(

@@ -1,13 +1,14 @@
 //! Finds the intervals of a continuous query that late writes have changed, and that can safely be computed again.
 
+use std::collections::HashSet;
 use std::ops::Range;
 
-use influxql::ast::{Measurement, MeasurementName, SelectStatement};
+use influxql::ast::{Field, Measurement, MeasurementName, SelectStatement};
 use query::error::QueryError;
 use query::expression::compile_regex;
 use query::plan::READING_DELAY_NS;
 use query::scan_budget::RepeatedTimes;
-use storage::{Engine, PastDelete, TimeSpan, WrittenTimes};
+use storage::{Engine, PastDelete, TableName, TimeSpan, WrittenTimes};
 
 use super::batches::build_batches;
 use super::definition::QueryDefinition;
@@ -141,9 +142,32 @@ impl RepeatRun {
         };
         EarlierResults {
             repeated_times,
-            replaces_selection: definition.selects_points(),
+            replaces_selection: definition.selects_points() && !shares_results(definition, engine),
         }
     }
+}
+
+/// Returns true if another query writes one of this query's fields. Its values could not be told from superseded ones.
+fn shares_results(definition: &QueryDefinition, engine: &Engine) -> bool {
+    let tables = |query: &QueryDefinition| SourceTables::new(query, engine).target_tables(query);
+    let fields = |query: &QueryDefinition| -> HashSet<String> {
+        query.statement().fields.iter().map(Field::name).collect()
+    };
+    let own_tables: HashSet<TableName> = tables(definition).into_iter().collect();
+    let own_fields = fields(definition);
+
+    let texts: Vec<String> = engine.with_schema(|schema| {
+        let databases = schema.databases.values();
+        let queries = databases.flat_map(|database| &database.continuous_queries);
+        queries.map(|query| query.text.clone()).collect()
+    });
+    // A query that cannot be parsed never runs. The time of its creation does not change what it writes to.
+    let writers = texts
+        .iter()
+        .filter_map(|text| QueryDefinition::parse(text, 0).ok().flatten())
+        .filter(|query| !fields(query).is_disjoint(&own_fields))
+        .filter(|query| tables(query).iter().any(|table| own_tables.contains(table)));
+    writers.count() > 1
 }
 
 fn within(range: Range<i64>, limit: &Range<i64>) -> Range<i64> {
