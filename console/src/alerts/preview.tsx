@@ -50,7 +50,7 @@ function LatePointsHint({ definition, latest }: { definition: Definition; latest
   if (age === undefined) return null
 
   const isSilent = definition.condition === 'silent'
-  const risk = isSilent ? 'takes the series for silent' : 'misses short episodes'
+  const risk = isSilent ? 'takes the series for silent' : 'reports short episodes only after they have ended'
   const setting = isSilent ? 'For at least' : 'Forget after'
   return (
     <p class="note">

@@ -203,6 +203,7 @@ fn or_keeps_its_meaning_for_one_range_and_is_refused_where_several_would_mislead
         format!("SELECT sum(v) FROM (SELECT v FROM m {both}) WHERE time < 9 GROUP BY time(1ns)"),
         format!("SELECT v FROM (SELECT mean(v) AS v FROM m) {both}"),
         format!("SELECT v FROM m {both} OR host = '0'"),
+        "SELECT v FROM m WHERE host = '0' OR time = 1 OR time = 5".to_string(),
     ] {
         let error = client.query_error("d", &statement);
         assert!(

@@ -244,12 +244,21 @@ fn memory_and_file_agree_on_random_statements() {
     let mut non_empty_count = 0;
     for _ in 0..300 {
         let statement = random_statement(&mut rng);
-        let file_result = file.client().query("db", &statement);
-        let memory_result = memory.client().query("db", &statement);
+        let [file_result, memory_result] =
+            [&file, &memory].map(|node| node.client().try_query("db", &statement).unwrap().json());
         assert!(
             json_equal(&file_result, &memory_result, nearly_equal),
             "{statement}\n{file_result}\n{memory_result}"
         );
+        // Two values of u are too large for a sum.
+        assert!(
+            file_result.get("error").is_none(),
+            "{statement}: {file_result}"
+        );
+        if let Some(error) = file_result["results"][0]["error"].as_str() {
+            let is_overflow = statement.contains("sum(u)") && error.contains("64 bits");
+            assert!(is_overflow, "{statement}: {error}");
+        }
         non_empty_count += usize::from(file_result["results"][0].get("series").is_some());
     }
     assert!(

@@ -75,6 +75,7 @@ impl Site {
     fn create_task(&self, source: &str, range: &str, steps: &str, target: &str) -> String {
         let flux = format!(
             r#"import "date"
+            import "influxdata/influxdb/monitor"
             option task = {{name: "{target}", every: 10m}}
             from(bucket: "d") |> range(start: {range}) |> filter(fn: (r) => r._measurement == "{source}") |> {steps}
               |> set(key: "_measurement", value: "{target}") |> to(bucket: "d")"#
@@ -234,9 +235,14 @@ fn repeat_of_top_removes_only_its_own_earlier_values() {
 #[test]
 fn repeat_of_top_keeps_the_values_of_another_query_in_the_same_field() {
     let mut site = Site::start();
-    for function in ["top", "bottom"] {
-        let select = format!("SELECT {function}(v, 1) AS v INTO ends FROM m GROUP BY time(10m)");
-        site.create_query(function, &select);
+    for (name, fields, target) in [
+        ("a", "top(v, 1) AS v", "ends"),
+        ("b", "bottom(v, 1) AS v", "ends"),
+        ("c", "top(v, 1) AS min_v", "wide"),
+        ("d", "min(*)", "wide"),
+    ] {
+        let select = format!("SELECT {fields} INTO {target} FROM m GROUP BY time(10m)");
+        site.create_query(name, &select);
     }
     site.create_query("q", SUMS);
     site.write(&[("m v=1", 1), ("m v=5", 2)]);
@@ -249,6 +255,7 @@ fn repeat_of_top_keeps_the_values_of_another_query_in_the_same_field() {
     }
 
     assert_eq!(site.rows("SELECT v FROM ends"), json!([[1, 1], [2, 5]]));
+    assert_eq!(site.rows("SELECT min_v FROM wide"), json!([[0, 1], [2, 5]]));
 }
 
 #[test]
@@ -298,6 +305,101 @@ fn task_whose_runs_share_a_point_ends_with_the_result_of_its_newest_run() {
     site.write(&[("m v=300", 3)]);
     site.await_rows(TOTALS, &json!([[0, 321], [30, 4]]));
     site.await_rows("SELECT v FROM latest", &json!([[0, 4]]));
+}
+
+#[test]
+fn task_whose_results_would_get_other_times_or_levels_is_not_repeated() {
+    let mut site = Site::start();
+    site.create_task("m", "-10m", "max()", "peak");
+    let check = format!(
+        r#"{TASK_SUMS} |> pivot(rowKey: ["_time"], columnKey: ["_field"], valueColumn: "_value")
+          |> monitor.check(data: {{_check_id: "1", _check_name: "c", _type: "threshold", tags: {{}}}},
+               crit: (r) => r.v > 5.0, messageFn: (r) => "m")
+          |> map(fn: (r) => ({{_time: time(v: r._source_timestamp), _field: "v", _value: r.v, level: r._level}}))
+          |> group(columns: ["level"])"#
+    );
+    site.client().run("CREATE DATABASE _monitoring");
+    site.create_task("m", "-10m", &check, "levels");
+    site.create_task("m", "-10m", TASK_SUMS, "total");
+    site.write(&[("m v=1", 1)]);
+    site.set_clock(10);
+    for target in ["total", "levels"] {
+        site.await_rows(&format!("SELECT v FROM {target}"), &json!([[0, 1]]));
+    }
+    site.await_rows("SELECT v FROM peak", &json!([[1, 1]]));
+
+    for (minute, total) in [(2, 10), (3, 19), (4, 28)] {
+        site.write(&[("m v=9", minute)]);
+        site.await_rows(TOTALS, &json!([[0, total]]));
+    }
+
+    assert_eq!(site.rows("SELECT v FROM peak"), json!([[1, 1]]));
+    assert_eq!(site.rows("SELECT v FROM levels"), json!([[0, 1]]));
+}
+
+#[test]
+fn query_with_an_overflowing_sum_or_an_or_of_ranges_stores_its_other_results() {
+    let mut site = Site::start();
+    let condition = "h = 'a' AND time > now() - 1h OR h = 'b' AND time > now() - 2h";
+    for (target, source) in [("total", "m"), ("nested", "(SELECT v FROM m GROUP BY h)")] {
+        let select = format!(
+            "SELECT sum(v) AS v INTO {target} FROM {source} WHERE {condition} GROUP BY time(10m), h"
+        );
+        site.create_query(target, &select);
+    }
+    let huge = "m,h=a v=9223372036854771712i";
+    site.write(&[(huge, 1), (huge, 2), ("m,h=b v=3i", 1)]);
+
+    site.pass(10);
+
+    for target in ["total", "nested"] {
+        let rows = site.rows(&format!("SELECT h, v FROM {target}"));
+        assert_eq!(rows, json!([[0, "b", 3]]));
+    }
+    for status in site.statuses() {
+        assert!(status.to_string().contains("64 bits"), "{status}");
+    }
+}
+
+#[test]
+fn clock_that_starts_behind_makes_no_outage_of_intervals_that_have_results() {
+    for restarts_again in [false, true] {
+        let mut site = Site::start();
+        site.create_query("q", SUMS);
+        site.write(&[("m,h=a v=1", 31), ("m,h=b v=2", 31)]);
+        site.pass(40);
+        site.pass(3 * DAY);
+        let _deleted = site.client().query("d", "DROP SERIES FROM m WHERE h = 'b'");
+        let backfills = |site: &Site| site.client().query("d", "SHOW BACKFILLS");
+        let before = wait::eventually(TIMEOUT, || {
+            let shown = backfills(&site);
+            assert!(!shown.to_string().contains("running"), "{shown}");
+            shown
+        });
+
+        let mut site = site.restart_at(1);
+        wait::eventually(TIMEOUT, || {
+            let last_run: Timestamp = site.statuses()[0]["last_run"]
+                .as_str()
+                .unwrap()
+                .parse()
+                .unwrap();
+            assert!(last_run.as_nanosecond() < i128::from(site.time_ns(DAY)));
+        });
+        if restarts_again {
+            site.client().run("CREATE DATABASE synced");
+            site = site.restart_at(2);
+        }
+        site.pass(3 * DAY + 20);
+
+        let after = wait::eventually(TIMEOUT, || {
+            let shown = backfills(&site);
+            assert!(!shown.to_string().contains("running"), "{shown}");
+            shown
+        });
+        assert!(restarts_again || after == before, "{after}");
+        assert_eq!(site.rows(TOTALS), json!([[30, 3]]));
+    }
 }
 
 #[test]

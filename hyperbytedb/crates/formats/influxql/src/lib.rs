@@ -62,7 +62,8 @@ pub use quote::{ident_needs_quotes, quote_ident, quote_string};
 pub use reduce::{reduce, reduce_dimension, reduce_field};
 pub use time_literal::{TIME_MAX, TIME_MIN, find_zone, set_local_zone};
 pub use time_range::{
-    ConditionError, SplitCondition, TimeRange, split_condition, split_select_condition,
+    ConditionError, SplitCondition, TimeRange, condition_without_time, split_condition,
+    split_select_condition,
 };
 pub use validate::{
     ValidateError, validate_cardinality_dimension, validate_continuous_select, validate_select,

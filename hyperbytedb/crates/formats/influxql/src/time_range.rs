@@ -2,7 +2,7 @@
 
 use time_zones::Zone;
 
-use self::alternatives::{ConditionPart, join};
+use self::alternatives::{ConditionPart, intersect, join};
 use crate::ast::{BinaryOp, Expr};
 use crate::depth::ensure_stack;
 use crate::reduce::{FoldContext, FoldedValue, fold, parenthesise};
@@ -136,13 +136,43 @@ pub fn split_select_condition(
     now: i64,
     zone: Option<Zone>,
 ) -> Result<SplitCondition, ConditionError> {
+    split_with(condition, now, zone, join)
+}
+
+/// The condition without its comparisons with `time`, which a continuous query ignores even under `OR`.
+///
+/// # Errors
+/// As [`split_select_condition`].
+pub fn condition_without_time(
+    condition: Option<&Expr>,
+    now: i64,
+    zone: Option<Zone>,
+) -> Result<Option<Expr>, ConditionError> {
+    let join: JoinRule = |op, left, right, _| Ok(intersect(op, left, right));
+    Ok(split_with(condition, now, zone, join)?.residual)
+}
+
+/// Joins the two sides of an `AND` or an `OR`.
+type JoinRule = fn(
+    BinaryOp,
+    ConditionPart,
+    ConditionPart,
+    FoldContext,
+) -> Result<ConditionPart, ConditionError>;
+
+fn split_with(
+    condition: Option<&Expr>,
+    now: i64,
+    zone: Option<Zone>,
+    join: JoinRule,
+) -> Result<SplitCondition, ConditionError> {
     let context = FoldContext {
         now: Some(now),
         zone,
         fold_math: false,
     };
     let part = match condition {
-        Some(condition) => split(condition, context)?,
+        Some(condition) => split(condition, context, join)?,
         None => ConditionPart::default(),
     };
 
@@ -157,15 +187,19 @@ pub fn split_select_condition(
     })
 }
 
-fn split(condition: &Expr, context: FoldContext) -> Result<ConditionPart, ConditionError> {
+fn split(
+    condition: &Expr,
+    context: FoldContext,
+    join: JoinRule,
+) -> Result<ConditionPart, ConditionError> {
     match condition {
         Expr::Binary {
             op: op @ (BinaryOp::And | BinaryOp::Or),
             lhs,
             rhs,
         } => {
-            let left = ensure_stack(|| split(lhs, context))?;
-            let right = ensure_stack(|| split(rhs, context))?;
+            let left = ensure_stack(|| split(lhs, context, join))?;
+            let right = ensure_stack(|| split(rhs, context, join))?;
             join(*op, left, right, context)
         }
         Expr::Binary { op, lhs, rhs } if lhs.without_parentheses().is_time() => {
@@ -176,7 +210,7 @@ fn split(condition: &Expr, context: FoldContext) -> Result<ConditionPart, Condit
         }
         Expr::Binary { .. } => Ok(fold(condition, context).into()),
         Expr::Paren(inner) => {
-            let mut part = ensure_stack(|| split(inner, context))?;
+            let mut part = ensure_stack(|| split(inner, context, join))?;
             part.residual = part.residual.map(parenthesise);
             Ok(part)
         }

@@ -154,6 +154,11 @@ impl MemoryBudget {
         }
     }
 
+    #[must_use]
+    pub fn scan_budget(&self) -> Arc<ScanBudget> {
+        Arc::clone(&self.context.scan_budget)
+    }
+
     /// Fails if the statement must stop, see [`QueryContext::check`].
     pub fn check(&self) -> Result<(), QueryError> {
         self.context.check()

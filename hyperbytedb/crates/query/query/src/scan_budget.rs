@@ -52,6 +52,8 @@ pub struct ScanBudget {
     /// The start of the statement.
     start: Option<Instant>,
     reads_expired: bool,
+    /// Set when a continuous query leaves out a sum that does not fit its type.
+    has_omitted_sums: AtomicBool,
     repeated_times: RepeatedTimes,
     /// The statistics of the request, if the client requested them.
     stats: Option<Arc<ScanStats>>,
@@ -122,6 +124,24 @@ impl ScanBudget {
     #[must_use]
     pub fn reads_expired(&self) -> bool {
         self.reads_expired
+    }
+
+    /// Reports a sum that does not fit its type. A continuous query goes on without it, or one counter would stop the roll-ups
+    /// of all others.
+    ///
+    /// # Errors
+    /// For any other statement.
+    pub fn report_overflow(&self) -> Result<(), QueryError> {
+        if !self.reads_expired {
+            return Err(QueryError::sum_overflow());
+        }
+        self.has_omitted_sums.store(true, Ordering::Relaxed);
+        Ok(())
+    }
+
+    #[must_use]
+    pub fn has_omitted_sums(&self) -> bool {
+        self.has_omitted_sums.load(Ordering::Relaxed)
     }
 
     /// The times in which the statement must not take a missing earlier reading for the start of a meter. Only

@@ -11,4 +11,4 @@ mod target;
 
 pub use job::BackfillJob;
 pub use step::scheduled_runs;
-pub use target::writable_since;
+pub use target::{ranges_with_results, writable_since};

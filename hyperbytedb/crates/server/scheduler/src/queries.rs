@@ -59,6 +59,8 @@ pub struct QueryJob {
     skipped: Option<Range<i64>>,
     /// The time range that was skipped because it was too old, until its backfill has begun.
     unfilled: Option<Range<i64>>,
+    /// The latest checkpoint that this process has seen. A clock that is behind overwrites the stored one.
+    highest_checkpoint: Option<i64>,
     /// The checkpoint of the scheduled run in progress.
     started: Option<i64>,
     gathering: Gathering,
@@ -239,6 +241,7 @@ impl Job for QueryJob {
             error: None,
             skipped: None,
             unfilled: None,
+            highest_checkpoint: None,
             started: None,
             gathering: Gathering::default(),
             repeat: None,
@@ -252,6 +255,9 @@ impl Job for QueryJob {
     }
 
     fn pending(&mut self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> PendingWork {
+        let recorded = self.recorded_run(&round.context.engine);
+        self.highest_checkpoint = self.highest_checkpoint.max(recorded);
+
         // A run in progress would undo this when it ends.
         if let Some(written_ns) = self
             .missed_since

@@ -14,6 +14,8 @@ pub(super) struct ConditionPart {
     pub residual: Option<FoldedValue>,
     pub range: TimeRange,
     times: ResidualTimes,
+    /// True if a side of an `OR` has no range, and has taken that of the other side.
+    has_borrowed_range: bool,
 }
 
 /// What the residual of a part says about time.
@@ -83,6 +85,9 @@ pub(super) fn join(
     if op == BinaryOp::Or {
         let both_have_ranges = left.has_range() && right.has_range();
         if both_have_ranges && (has_several_ranges || !is_one_range(left.range, right.range)) {
+            if left.has_borrowed_range || right.has_borrowed_range {
+                return Err(ConditionError::AlternativeWithoutRange);
+            }
             return Ok(unite(left, right, context));
         }
         if has_several_ranges {
@@ -90,7 +95,16 @@ pub(super) fn join(
         }
     }
 
-    Ok(ConditionPart {
+    Ok(intersect(op, left, right))
+}
+
+/// Joins two parts as InfluxDB does.
+pub(super) fn intersect(op: BinaryOp, left: ConditionPart, right: ConditionPart) -> ConditionPart {
+    let has_several_ranges = left.has_several_ranges() || right.has_several_ranges();
+    let borrows_range = op == BinaryOp::Or && left.has_range() != right.has_range();
+
+    ConditionPart {
+        has_borrowed_range: borrows_range || left.has_borrowed_range || right.has_borrowed_range,
         range: left.range.intersect(right.range),
         residual: match (left.residual, right.residual) {
             (Some(lhs), Some(rhs)) => Some(fold_binary(op, lhs, rhs, None)),
@@ -101,7 +115,7 @@ pub(super) fn join(
         } else {
             ResidualTimes::Nothing
         },
-    })
+    }
 }
 
 /// Returns true for equal ranges, and for the two halves of `time > start AND a OR b AND time < end`.
@@ -123,6 +137,7 @@ fn unite(left: ConditionPart, right: ConditionPart, context: FoldContext) -> Con
         residual: Some(fold_binary(BinaryOp::Or, left, right, None)),
         range,
         times: ResidualTimes::All,
+        has_borrowed_range: false,
     }
 }
 

@@ -142,7 +142,7 @@ fn typed_reducer<E: Element>(
 
     match function {
         ReduceFunction::Count => Box::new(CountReducer::default()),
-        ReduceFunction::Sum => Box::new(SumReducer::default()),
+        ReduceFunction::Sum => Box::new(SumReducer::new(budget.scan_budget())),
         ReduceFunction::Mean => Box::new(MeanReducer::default()),
         ReduceFunction::Spread => Box::new(SpreadReducer::<E>::default()),
         ReduceFunction::Min => Box::new(SelectorReducer::<E>::new(SelectorRule::Min)),

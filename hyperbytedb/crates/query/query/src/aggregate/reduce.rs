@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::marker::PhantomData;
 use std::ops::Range;
+use std::sync::Arc;
 
 use super::element::Element;
 use super::{Reducer, ReducerInput, SeriesBuilder};
@@ -10,6 +11,7 @@ use crate::error::QueryError;
 use crate::exact_sum::{self, Integer};
 use crate::expression::column::Column;
 use crate::expression::value::Value;
+use crate::scan_budget::ScanBudget;
 
 #[derive(Default)]
 pub(super) struct CountReducer {
@@ -30,8 +32,22 @@ impl Reducer for CountReducer {
 }
 
 /// The sum of a bucket's values. Integers may leave their 64 bits on the way.
+pub(super) struct SumReducer {
+    sum: Sum,
+    budget: Arc<ScanBudget>,
+}
+
+impl SumReducer {
+    pub fn new(budget: Arc<ScanBudget>) -> Self {
+        Self {
+            sum: Sum::Empty,
+            budget,
+        }
+    }
+}
+
 #[derive(Default)]
-pub(super) enum SumReducer {
+enum Sum {
     #[default]
     Empty,
     Float(f64),
@@ -41,35 +57,38 @@ pub(super) enum SumReducer {
 
 impl Reducer for SumReducer {
     fn push(&mut self, rows: &ReducerInput<'_>, range: Range<usize>) -> Result<(), QueryError> {
-        let (float_sum, integer_sum) = match *self {
-            Self::Empty => (0.0, 0),
-            Self::Float(sum) => (sum, 0),
-            Self::Integer(sum) | Self::Unsigned(sum) => (0.0, sum),
+        let (float_sum, integer_sum) = match self.sum {
+            Sum::Empty => (0.0, 0),
+            Sum::Float(sum) => (sum, 0),
+            Sum::Integer(sum) | Sum::Unsigned(sum) => (0.0, sum),
         };
 
-        *self = match rows.values {
+        self.sum = match rows.values {
             Column::Float(array) => {
-                Self::Float(array.values()[range].iter().fold(float_sum, |a, b| a + b))
+                Sum::Float(array.values()[range].iter().fold(float_sum, |a, b| a + b))
             }
             Column::Integer(array) => {
-                Self::Integer(integer_sum + i64::exact_sum(&array.values()[range]))
+                Sum::Integer(integer_sum + i64::exact_sum(&array.values()[range]))
             }
             Column::Unsigned(array) => {
-                Self::Unsigned(integer_sum + u64::exact_sum(&array.values()[range]))
+                Sum::Unsigned(integer_sum + u64::exact_sum(&array.values()[range]))
             }
-            _ => Self::Empty,
+            _ => Sum::Empty,
         };
         Ok(())
     }
 
     fn finish(&mut self, start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
-        let sum = match std::mem::take(self) {
-            Self::Empty => return Ok(()),
-            Self::Float(sum) => Ok(Value::Float(sum)),
-            Self::Integer(sum) => i64::try_from(sum).map(Value::Integer),
-            Self::Unsigned(sum) => u64::try_from(sum).map(Value::Unsigned),
+        let sum = match std::mem::take(&mut self.sum) {
+            Sum::Empty => return Ok(()),
+            Sum::Float(sum) => Ok(Value::Float(sum)),
+            Sum::Integer(sum) => i64::try_from(sum).map(Value::Integer),
+            Sum::Unsigned(sum) => u64::try_from(sum).map(Value::Unsigned),
         };
-        out.push(start, &sum.map_err(|_| QueryError::sum_overflow())?, &[]);
+        match sum {
+            Ok(sum) => out.push(start, &sum, &[]),
+            Err(_) => self.budget.report_overflow()?,
+        }
         Ok(())
     }
 }

@@ -5,7 +5,7 @@ use std::ops::Range;
 use influxql::ast::{
     BinaryOp, Expr, Measurement, MeasurementName, SelectStatement, Source, Statement,
 };
-use influxql::{ensure_stack, parse_statement, split_condition};
+use influxql::{condition_without_time, ensure_stack, parse_statement};
 use query::error::QueryError;
 
 use super::schedule::{Following, Schedule};
@@ -101,8 +101,8 @@ impl QueryDefinition {
         times: &Range<i64>,
         now: i64,
     ) -> Result<SelectStatement, QueryError> {
-        let (other_condition, _) =
-            split_condition(self.select.condition.as_ref(), now, self.schedule.zone)
+        let other_condition =
+            condition_without_time(self.select.condition.as_ref(), now, self.schedule.zone)
                 .map_err(|error| QueryError::Invalid(error.to_string()))?;
         let bound = |op, time| binary(op, time_column(), Expr::Integer(time));
         let mut condition = binary(

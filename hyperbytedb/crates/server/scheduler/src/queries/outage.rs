@@ -6,10 +6,11 @@ use std::ops::Range;
 
 use change_log::Actor;
 use services::statements::backfills;
-use storage::{BackfillRange, BackfillState, BackfillStep};
+use storage::{BackfillRange, BackfillState, BackfillStep, Engine};
 
-use super::sources::SourceRetention;
+use super::sources::{SourceRetention, SourceTables, target_writers};
 use super::{ContinuousQueryId, QueryJob};
+use crate::backfill::ranges_with_results;
 use crate::job::JobContext;
 
 impl QueryJob {
@@ -18,9 +19,13 @@ impl QueryJob {
         let schedule = &self.definition.schedule;
         let retention = SourceRetention::new(&self.definition, &context.engine);
         // While runs are repeated for another member's points, the earlier intervals have their results.
-        let recorded = self.recorded_run(&context.engine);
+        let highest = self
+            .highest_checkpoint
+            .filter(|time| *time <= context.engine.now_ns());
+        let recorded = self.recorded_run(&context.engine).max(highest);
         let start = recorded.map_or(skipped.start, |time| schedule.interval_start(time));
         let start = start.clamp(skipped.start, skipped.end);
+        let start = self.end_of_results(start..skipped.end, &context.engine);
         let readable_from = schedule.first_complete_from(retention.retained_since);
         let readable_from = readable_from.clamp(start, skipped.end);
 
@@ -42,6 +47,31 @@ impl QueryJob {
                  their times"
             );
             self.skipped = Some(expired);
+        }
+    }
+
+    /// The time after the last result within `skipped`, or its start. Such results mean that a wrong clock has set the
+    /// checkpoint back. They must stay, because their points may have been deleted or corrected since.
+    fn end_of_results(&self, skipped: Range<i64>, engine: &Engine) -> i64 {
+        let definition = &self.definition;
+        // The first interval may have a preliminary result, and another query may have filled its own outage already.
+        let later = definition.schedule.interval_end(skipped.start)..skipped.end;
+        if later.is_empty() || target_writers(definition, engine).len() > 1 {
+            return skipped.start;
+        }
+
+        let tables = SourceTables::new(definition, engine).target_tables(definition);
+        match ranges_with_results(&tables, engine, &definition.schedule, later) {
+            Ok(ranges) => ranges.last().map_or(skipped.start, |times| times.end),
+            Err(error) => {
+                tracing::warn!(
+                    database = self.id.database,
+                    query = self.id.query.name,
+                    %error,
+                    "cannot tell which intervals a continuous query has missed; repair its target, and then backfill it"
+                );
+                skipped.end
+            }
         }
     }
 

@@ -1,21 +1,20 @@
 //! Finds the intervals of a continuous query that late writes have changed, and that can safely be computed again.
 
-use std::collections::HashSet;
 use std::ops::Range;
 
-use influxql::ast::{Field, Measurement, MeasurementName, SelectStatement};
+use influxql::ast::{Expr, Field, Measurement, MeasurementName, SelectStatement};
 use query::error::QueryError;
 use query::expression::compile_regex;
 use query::plan::READING_DELAY_NS;
 use query::scan_budget::RepeatedTimes;
-use storage::{Engine, PastDelete, TableName, TimeSpan, WrittenTimes};
+use storage::{Engine, PastDelete, TimeSpan, WrittenTimes};
 
 use super::batches::build_batches;
 use super::definition::QueryDefinition;
 use super::join::can_combine_runs;
 use super::runner::EarlierResults;
 use super::schedule::Schedule;
-use super::sources::{SourceRetention, SourceTables};
+use super::sources::{SourceRetention, SourceTables, target_writers};
 use crate::backfill::{scheduled_runs, writable_since};
 use crate::late_writes::LateWrites;
 
@@ -149,25 +148,19 @@ impl RepeatRun {
 
 /// Returns true if another query writes one of this query's fields. Its values could not be told from superseded ones.
 fn shares_results(definition: &QueryDefinition, engine: &Engine) -> bool {
-    let tables = |query: &QueryDefinition| SourceTables::new(query, engine).target_tables(query);
-    let fields = |query: &QueryDefinition| -> HashSet<String> {
-        query.statement().fields.iter().map(Field::name).collect()
+    let has_pattern = |field: &Field| {
+        field
+            .expr
+            .any(|expr| matches!(expr, Expr::Wildcard(_) | Expr::Regex(_)))
     };
-    let own_tables: HashSet<TableName> = tables(definition).into_iter().collect();
-    let own_fields = fields(definition);
+    let may_be_own = |field: &Field| {
+        let mut own_fields = definition.statement().fields.iter();
+        has_pattern(field) || own_fields.any(|own| has_pattern(own) || own.name() == field.name())
+    };
 
-    let texts: Vec<String> = engine.with_schema(|schema| {
-        let databases = schema.databases.values();
-        let queries = databases.flat_map(|database| &database.continuous_queries);
-        queries.map(|query| query.text.clone()).collect()
-    });
-    // A query that cannot be parsed never runs. The time of its creation does not change what it writes to.
-    let writers = texts
-        .iter()
-        .filter_map(|text| QueryDefinition::parse(text, 0).ok().flatten())
-        .filter(|query| !fields(query).is_disjoint(&own_fields))
-        .filter(|query| tables(query).iter().any(|table| own_tables.contains(table)));
-    writers.count() > 1
+    let mut writers = target_writers(definition, engine);
+    writers.retain(|query| query.statement().fields.iter().any(may_be_own));
+    writers.len() > 1
 }
 
 fn within(range: Range<i64>, limit: &Range<i64>) -> Range<i64> {

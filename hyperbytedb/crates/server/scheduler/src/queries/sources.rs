@@ -107,6 +107,24 @@ pub fn result_times(
     results
 }
 
+/// The stored queries that write to one of a query's target tables, including that query.
+pub fn target_writers(definition: &QueryDefinition, engine: &Engine) -> Vec<QueryDefinition> {
+    let tables = |query: &QueryDefinition| SourceTables::new(query, engine).target_tables(query);
+    let own_tables: HashSet<TableName> = tables(definition).into_iter().collect();
+
+    let texts: Vec<String> = engine.with_schema(|schema| {
+        let databases = schema.databases.values();
+        let queries = databases.flat_map(|database| &database.continuous_queries);
+        queries.map(|query| query.text.clone()).collect()
+    });
+    // A query that cannot be parsed never runs. The time of its creation does not change what it writes to.
+    texts
+        .iter()
+        .filter_map(|text| QueryDefinition::parse(text, 0).ok().flatten())
+        .filter(|query| tables(query).iter().any(|table| own_tables.contains(table)))
+        .collect()
+}
+
 /// The existing tables that a query reads.
 pub struct SourceTables(Vec<Arc<Table>>);
 

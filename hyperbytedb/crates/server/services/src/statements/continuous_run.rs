@@ -98,6 +98,7 @@ fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(
         writer.selection = Some(Selection::default());
     }
 
+    let mut has_omitted_sums = false;
     for select in &request.selects {
         let context = QueryContext {
             deadline: running.deadline,
@@ -110,6 +111,7 @@ fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(
         running.list_as(RunningText::InfluxQl(query.clone()));
         let add = |rows: &_| writer.add(select, &context, rows);
         running.select_statement(&query.statements[0], &context, add)?;
+        has_omitted_sums |= context.scan_budget.has_omitted_sums();
     }
 
     let selection = writer.selection.take();
@@ -117,6 +119,12 @@ fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(
     if let Some((selection, target)) = selection.zip(replaced) {
         let times: Result<Vec<_>, _> = request.selects.iter().map(selected_times).collect();
         selection.remove_others(service, &target, &times?)?;
+    }
+
+    if has_omitted_sums {
+        let reason = "partial write: left out the sums of integers that do not fit 64 bits; to store them, name their \
+                      field with ::float, as in sum(bytes::float)";
+        return Err(QueryError::WriteRejected(reason.to_string()));
     }
     Ok(())
 }

@@ -34,6 +34,12 @@ impl PastDelete {
             && measurements.is_none_or(|(own, other)| own == other)
     }
 
+    fn has_scope_of(&self, other: &Self) -> bool {
+        self.database == other.database
+            && self.policy == other.policy
+            && self.measurement == other.measurement
+    }
+
     /// Widens it, so that it also stands for another delete in its database.
     fn absorb(&mut self, other: &Self) {
         self.policy
@@ -66,10 +72,15 @@ impl PastDeletes {
             return;
         }
 
-        let pair = (1..deletes.len()).find_map(|later| {
-            let is_alike = |old: &PastDelete| old.database == deletes[later].database;
-            Some((deletes[..later].iter().position(is_alike)?, later))
-        });
+        // Deletes in one measurement are merged first, because a merge across measurements blocks the repeats of all others.
+        let find_pair = |are_alike: fn(&PastDelete, &PastDelete) -> bool| {
+            (1..deletes.len()).find_map(|later| {
+                let is_alike = |old: &PastDelete| are_alike(old, &deletes[later]);
+                Some((deletes[..later].iter().position(is_alike)?, later))
+            })
+        };
+        let pair = find_pair(PastDelete::has_scope_of)
+            .or_else(|| find_pair(|old, new| old.database == new.database));
         match pair {
             Some((earlier, later)) => {
                 let absorbed = deletes.remove(earlier);
@@ -98,6 +109,24 @@ impl CatalogTransaction {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn many_deletes_in_two_measurements_do_not_concern_a_third() {
+        let mut deletes = PastDeletes::default();
+
+        for number in 0..200 {
+            deletes.add(PastDelete {
+                database: "d".into(),
+                policy: None,
+                measurement: Some(if number == 0 { "junk" } else { "cpu" }.into()),
+                times: TimeSpan::new(number, number),
+                at_ns: number,
+            });
+        }
+
+        let kept = deletes.as_slice();
+        assert!(!kept.iter().any(|kept| kept.concerns("d", "p", Some("m"))));
+    }
 
     #[test]
     fn many_deletes_take_bounded_room_and_none_is_forgotten() {

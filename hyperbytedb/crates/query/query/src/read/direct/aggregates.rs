@@ -25,6 +25,7 @@ use crate::error::QueryError;
 use crate::memory_budget::Reservation;
 use crate::read::cost::result_cost;
 use crate::scan::{AggregateCall, BatchStream, Scan, ScanWindow};
+use crate::scan_budget::ScanBudget;
 
 /// The approximate size of one call's state in a slot, in bytes.
 const SLOT_BYTES: usize = 40;
@@ -53,6 +54,7 @@ pub type CallAccumulator<'a> = &'a (dyn Fn(&AggregateCall) -> Box<dyn Accumulato
 /// The state shared by all units.
 struct AggregatePlan<'a> {
     scan: &'a Scan,
+    budget: &'a ScanBudget,
     window: Option<ScanWindow>,
     calls: &'a [AggregateCall],
     new_accumulator: CallAccumulator<'a>,
@@ -101,6 +103,7 @@ pub fn aggregate_with(
 
     let plan = AggregatePlan {
         scan,
+        budget: &context.scan_budget,
         window,
         calls,
         new_accumulator,
@@ -353,7 +356,7 @@ impl AggregatePlan<'_> {
             return Ok(Box::new(std::iter::empty()));
         }
         if total.accumulators.iter().any(|sum| sum.has_overflow()) {
-            return Err(QueryError::sum_overflow());
+            self.budget.report_overflow()?;
         }
 
         let mut order = total.slots.sorted_slots(self.scan.descending);

@@ -16,7 +16,10 @@ impl TaskJob {
     /// Keeps the writes that lie before the `now()` of a run which has started.
     pub(super) fn keep_late_part(&mut self, writes: &LateWrites, round: &PlanningRound<'_>) {
         let is_alert = self.features.alerts;
-        let follows_writes = self.times.is_some() && (is_alert || self.repeats_for_late_points());
+        // A check's level is a tag. Its repeat, like one with other times, would write beside the first results.
+        let overwrites_results = !self.features.checks && !self.features.has_varying_times;
+        let repeats = self.repeats_for_late_points() && overwrites_results;
+        let follows_writes = self.times.is_some() && (is_alert || repeats);
         if !follows_writes || writes.via.contains(&JobKey::new(&self.id)) {
             return;
         }
