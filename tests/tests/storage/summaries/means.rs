@@ -13,6 +13,13 @@ fn mean(node: &Node, statement: &str) -> f64 {
     node.client().rows("d", statement)[0][1].as_f64().unwrap()
 }
 
+#[track_caller]
+fn assert_sum_overflows(node: &Node, field: &str) {
+    let statement = format!("SELECT sum({field}) FROM m");
+    let error = node.client().query_error("d", &statement);
+    assert!(error.contains("does not fit 64 bits"), "{error}");
+}
+
 #[test]
 fn means_of_large_integers_are_exact_from_rows_and_from_summaries() {
     let mut rng = SeededRng::new(seed());
@@ -62,18 +69,14 @@ fn means_of_large_integers_are_exact_from_rows_and_from_summaries() {
                 format!("SELECT moving_average({name}, 2000) FROM m"),
                 exact(&values[..2000]),
             );
-            let sum = &node
-                .client()
-                .rows("d", &format!("SELECT sum({name}) FROM m"))[0][1];
-            let bits = sum.as_u64().or(sum.as_i64().map(i64::cast_unsigned));
-            assert_eq!(bits, Some(values.iter().sum::<i128>() as u64), "{name}");
+            assert_sum_overflows(&node, name);
         }
     };
     check();
     compact(&node);
     check();
     for (calls, rows) in [
-        ("mean(large), mean(sparse), sum(huge)", ROWS),
+        ("mean(large), mean(sparse)", ROWS),
         ("mean(huge)", 0),
         ("mean(unsigned)", 0),
     ] {
@@ -98,10 +101,8 @@ fn summary_of_an_earlier_version_is_rebuilt_when_a_mean_needs_it() {
             .arg(sandbox.path()),
     );
     let node = sandbox.start();
-    assert_eq!(
-        summarized_rows(&node, "SELECT sum(huge), mean(noise) FROM m"),
-        ROWS
-    );
+    assert_eq!(summarized_rows(&node, "SELECT mean(noise) FROM m"), ROWS);
+    assert_sum_overflows(&node, "huge");
     assert_eq!(mean(&node, "SELECT mean(huge) FROM m") as i64, 1 << 62);
     let statement = "SELECT mean(large) FROM m";
     wait::until("the summary is rebuilt", TIMEOUT, || {
