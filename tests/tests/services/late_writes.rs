@@ -106,6 +106,27 @@ impl Site {
         });
     }
 
+    /// Waits until a clock that was set back has replaced the last run of the only query.
+    fn wait_for_last_run_before(&self, minute: i64) {
+        wait::eventually(TIMEOUT, || {
+            let query = &self.statuses()[0];
+            let last_run: Timestamp = query["last_run"].as_str().unwrap().parse().unwrap();
+            assert!(last_run.as_nanosecond() < i128::from(self.time_ns(minute)));
+        });
+    }
+
+    /// Waits until no query has intervals that are left out, or a backfill that has not finished.
+    fn wait_for_backfills(&self) {
+        wait::eventually(TIMEOUT, || {
+            for query in self.statuses() {
+                assert!(query["left_out"].is_null(), "{query}");
+            }
+            for query in self.statuses() {
+                assert_eq!(query["backfill"]["state"], "finished", "{query}");
+            }
+        });
+    }
+
     fn pass(&mut self, minute: i64) {
         self.set_clock(minute);
         self.wait_for_queries();
@@ -369,37 +390,45 @@ fn clock_that_starts_behind_makes_no_outage_of_intervals_that_have_results() {
         site.write(&[("m,h=a v=1", 31), ("m,h=b v=2", 31)]);
         site.pass(40);
         site.pass(3 * DAY);
+        site.wait_for_backfills();
         let _deleted = site.client().query("d", "DROP SERIES FROM m WHERE h = 'b'");
-        let backfills = |site: &Site| site.client().query("d", "SHOW BACKFILLS");
-        let before = wait::eventually(TIMEOUT, || {
-            let shown = backfills(&site);
-            assert!(!shown.to_string().contains("running"), "{shown}");
-            shown
-        });
 
         let mut site = site.restart_at(1);
-        wait::eventually(TIMEOUT, || {
-            let last_run: Timestamp = site.statuses()[0]["last_run"]
-                .as_str()
-                .unwrap()
-                .parse()
-                .unwrap();
-            assert!(last_run.as_nanosecond() < i128::from(site.time_ns(DAY)));
-        });
+        site.wait_for_last_run_before(DAY);
         if restarts_again {
             site.client().run("CREATE DATABASE synced");
             site = site.restart_at(2);
         }
         site.pass(3 * DAY + 20);
 
-        let after = wait::eventually(TIMEOUT, || {
-            let shown = backfills(&site);
-            assert!(!shown.to_string().contains("running"), "{shown}");
-            shown
-        });
-        assert!(restarts_again || after == before, "{after}");
+        site.wait_for_backfills();
         assert_eq!(site.rows(TOTALS), json!([[30, 3]]));
     }
+}
+
+#[test]
+fn outage_is_backfilled_although_a_client_has_written_into_the_target() {
+    let mut site = Site::start();
+    site.create_query("q", SUMS);
+    site.write(&[("m v=1", 1), ("m v=2", 61), ("total v=50", 120)]);
+
+    site = site.restart_at(3 * DAY + 5);
+
+    site.await_rows(TOTALS, &json!([[0, 1], [60, 2], [120, 50]]));
+}
+
+#[test]
+fn outage_is_backfilled_although_the_clock_was_ahead_before_it() {
+    let mut site = Site::start();
+    site.create_query("q", SUMS);
+    site.pass(DAY - 60);
+    let mut site = site.restart_at(1);
+    site.wait_for_last_run_before(10);
+    site.write(&[("m v=1", 31)]);
+
+    site = site.restart_at(3 * DAY + 5);
+
+    site.await_rows(TOTALS, &json!([[30, 1]]));
 }
 
 #[test]

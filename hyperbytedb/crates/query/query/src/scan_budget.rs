@@ -51,7 +51,7 @@ pub struct ScanBudget {
     is_waiting: AtomicBool,
     /// The start of the statement.
     start: Option<Instant>,
-    reads_expired: bool,
+    is_continuous: bool,
     /// Set when a continuous query leaves out a sum that does not fit its type.
     has_omitted_sums: AtomicBool,
     repeated_times: RepeatedTimes,
@@ -114,7 +114,7 @@ impl ScanBudget {
     #[must_use]
     pub fn for_continuous_query(repeated_times: RepeatedTimes) -> Self {
         Self {
-            reads_expired: true,
+            is_continuous: true,
             repeated_times,
             ..Self::new(None)
         }
@@ -123,7 +123,7 @@ impl ScanBudget {
     /// Returns true if the statement also reads expired points that are retained for continuous queries.
     #[must_use]
     pub fn reads_expired(&self) -> bool {
-        self.reads_expired
+        self.is_continuous
     }
 
     /// Reports a sum that does not fit its type. A continuous query goes on without it, or one counter would stop the roll-ups
@@ -132,7 +132,7 @@ impl ScanBudget {
     /// # Errors
     /// For any other statement.
     pub fn report_overflow(&self) -> Result<(), QueryError> {
-        if !self.reads_expired {
+        if !self.is_continuous {
             return Err(QueryError::sum_overflow());
         }
         self.has_omitted_sums.store(true, Ordering::Relaxed);

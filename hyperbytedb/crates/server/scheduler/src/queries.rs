@@ -6,7 +6,7 @@
 //! - `repeats` finds the intervals behind which a client has written, and `outage` fills those that were left out.
 //! - `list` reports the state of all queries.
 //!
-//! The only stored progress of a query is the *checkpoint* of its last run, from which the next run follows. To repeat
+//! The stored progress of a query is the *checkpoint* of its last run, from which the next run follows. To repeat
 //! runs for late points, a job plans from an earlier checkpoint that it keeps in memory, until it has caught up with
 //! the stored one.
 
@@ -57,10 +57,6 @@ pub struct QueryJob {
     error: Option<String>,
     /// The time range that was skipped because its points have expired.
     skipped: Option<Range<i64>>,
-    /// The time range that was skipped because it was too old, until its backfill has begun.
-    unfilled: Option<Range<i64>>,
-    /// The latest checkpoint that this process has seen. A clock that is behind overwrites the stored one.
-    highest_checkpoint: Option<i64>,
     /// The checkpoint of the scheduled run in progress.
     started: Option<i64>,
     gathering: Gathering,
@@ -165,8 +161,14 @@ impl QueryJob {
 
     /// Records a scheduled run that will not be retried.
     fn complete(&mut self, run: &PlannedRun, context: &JobContext) {
+        if let Err(error) = self.record_run(run, context) {
+            tracing::error!(%error, "cannot save the last run of a continuous query");
+        }
+    }
+
+    fn record_run(&mut self, run: &PlannedRun, context: &JobContext) -> storage::Result<()> {
         if let Some(skipped) = run.skipped.clone() {
-            self.handle_skipped(skipped, context);
+            self.handle_skipped(skipped, context)?;
         }
 
         let engine = &context.engine;
@@ -201,9 +203,8 @@ impl QueryJob {
             name: name.clone(),
             at_ns: ahead.unwrap_or(run.checkpoint),
         };
-        if let Err(error) = engine.record_last_runs(&[last_run]) {
-            tracing::error!(%error, "cannot save the last run of a continuous query");
-        }
+        self.note_replaced_run(last_run.at_ns, engine)?;
+        engine.record_last_runs(&[last_run])
     }
 }
 
@@ -240,8 +241,6 @@ impl Job for QueryJob {
             last_success: None,
             error: None,
             skipped: None,
-            unfilled: None,
-            highest_checkpoint: None,
             started: None,
             gathering: Gathering::default(),
             repeat: None,
@@ -255,9 +254,6 @@ impl Job for QueryJob {
     }
 
     fn pending(&mut self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> PendingWork {
-        let recorded = self.recorded_run(&round.context.engine);
-        self.highest_checkpoint = self.highest_checkpoint.max(recorded);
-
         // A run in progress would undo this when it ends.
         if let Some(written_ns) = self
             .missed_since
@@ -279,7 +275,9 @@ impl Job for QueryJob {
         round: &PlanningRound<'_>,
     ) -> Option<QueryRun> {
         let candidate = self.candidate.take()?;
-        self.fill_outage(round.context);
+        if let Err(error) = self.fill_outage(round.context) {
+            tracing::error!(%error, "cannot begin the backfill of a continuous query's outage");
+        }
         if attempts.is_backing_off() {
             return None;
         }

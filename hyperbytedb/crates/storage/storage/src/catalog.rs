@@ -51,6 +51,7 @@ mod purged_tombstones;
 pub mod record;
 pub mod refused_spans;
 mod restored;
+pub mod run_gaps;
 pub mod secret;
 mod series;
 pub mod snapshot;

@@ -88,6 +88,7 @@ pub use catalog::record::{
     TableName, Tombstone, User, V1Login,
 };
 pub use catalog::refused_spans::{RefusedSpan, RefusedSpans};
+pub use catalog::run_gaps::RunGaps;
 pub use catalog::secret::{SecretChange, Secrets};
 pub use catalog::snapshot::SchemaSnapshot;
 pub use catalog::stored_json::parse_stored_json;

@@ -116,7 +116,14 @@ fn query_entry(
     if let Some(warning) = engine.with_schema(|schema| retention_shortfall(select, now, schema)) {
         entry["warning"] = json!(warning);
     }
-    if let Some(skipped) = query.job.unfilled.as_ref().or(query.job.skipped.as_ref()) {
+    let unfilled = match query.job.gaps(engine) {
+        Ok(gaps) => gaps.unfilled,
+        Err(error) => {
+            entry["warning"] = json!(error.to_string());
+            None
+        }
+    };
+    if let Some(skipped) = unfilled.as_ref().or(query.job.skipped.as_ref()) {
         let statement = query.job.definition.select_for_range(skipped, now);
         entry["left_out"] = json!({
             "from": rfc3339(skipped.start),

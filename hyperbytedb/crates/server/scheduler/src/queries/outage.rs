@@ -6,33 +6,62 @@ use std::ops::Range;
 
 use change_log::Actor;
 use services::statements::backfills;
-use storage::{BackfillRange, BackfillState, BackfillStep, Engine};
+use storage::{BackfillRange, BackfillState, BackfillStep, Engine, Result, RunGaps};
 
-use super::sources::{SourceRetention, SourceTables, target_writers};
+use super::sources::{SourceRetention, SourceTables};
 use super::{ContinuousQueryId, QueryJob};
 use crate::backfill::ranges_with_results;
 use crate::job::JobContext;
 
 impl QueryJob {
+    pub(super) fn gaps(&self, engine: &Engine) -> Result<RunGaps> {
+        engine.run_gaps(&self.id.database, &self.id.query.name)
+    }
+
+    fn record_gaps(&self, gaps: &RunGaps, engine: &Engine) -> Result<()> {
+        engine.record_run_gaps(&self.id.database, &self.id.query.name, gaps)
+    }
+
+    /// Remembers the recorded last run if `checkpoint` is about to set it back. Nobody knows yet whether the clock is
+    /// behind now, or was ahead then.
+    pub(super) fn note_replaced_run(&self, checkpoint: i64, engine: &Engine) -> Result<()> {
+        let recorded = self.recorded_run(engine);
+        if recorded <= Some(checkpoint) {
+            return Ok(());
+        }
+
+        let mut gaps = self.gaps(engine)?;
+        gaps.replaced_run_ns = gaps.replaced_run_ns.max(recorded);
+        self.record_gaps(&gaps, engine)
+    }
+
     /// Reports the skipped intervals whose points have expired, and backfills the others.
-    pub(super) fn handle_skipped(&mut self, skipped: Range<i64>, context: &JobContext) {
+    pub(super) fn handle_skipped(
+        &mut self,
+        skipped: Range<i64>,
+        context: &JobContext,
+    ) -> Result<()> {
+        let engine = &context.engine;
         let schedule = &self.definition.schedule;
-        let retention = SourceRetention::new(&self.definition, &context.engine);
+        let mut gaps = self.gaps(engine)?;
+
         // While runs are repeated for another member's points, the earlier intervals have their results.
-        let highest = self
-            .highest_checkpoint
-            .filter(|time| *time <= context.engine.now_ns());
-        let recorded = self.recorded_run(&context.engine).max(highest);
+        let recorded = self.recorded_run(engine);
         let start = recorded.map_or(skipped.start, |time| schedule.interval_start(time));
         let start = start.clamp(skipped.start, skipped.end);
-        let start = self.end_of_results(start..skipped.end, &context.engine);
+        let start = gaps.replaced_run_ns.map_or(start, |time| {
+            let end = schedule.interval_start(time).min(skipped.end);
+            self.end_of_results(start..end, engine)
+        });
+        let retention = SourceRetention::new(&self.definition, engine);
         let readable_from = schedule.first_complete_from(retention.retained_since);
         let readable_from = readable_from.clamp(start, skipped.end);
 
         if readable_from < skipped.end {
-            let earlier = self.unfilled.take();
-            self.unfilled = Some(earlier.map_or(readable_from, |times| times.start)..skipped.end);
-            self.fill_outage(context);
+            let earlier = gaps.unfilled.unwrap_or(readable_from..skipped.end);
+            gaps.unfilled = Some(earlier.start.min(readable_from)..earlier.end.max(skipped.end));
+            self.record_gaps(&gaps, engine)?;
+            self.fill_outage(context)?;
         }
 
         let expired = start..readable_from;
@@ -48,21 +77,22 @@ impl QueryJob {
             );
             self.skipped = Some(expired);
         }
+        Ok(())
     }
 
-    /// The time after the last result within `skipped`, or its start. Such results mean that a wrong clock has set the
-    /// checkpoint back. They must stay, because their points may have been deleted or corrected since.
-    fn end_of_results(&self, skipped: Range<i64>, engine: &Engine) -> i64 {
+    /// The time after the last result within `times`, or its start. The query had passed `times` before the clock was set
+    /// back. Results show that it was right to, and must stay, because their points may have been deleted or corrected since.
+    fn end_of_results(&self, times: Range<i64>, engine: &Engine) -> i64 {
         let definition = &self.definition;
-        // The first interval may have a preliminary result, and another query may have filled its own outage already.
-        let later = definition.schedule.interval_end(skipped.start)..skipped.end;
-        if later.is_empty() || target_writers(definition, engine).len() > 1 {
-            return skipped.start;
+        // The first interval may have a preliminary result.
+        let later = definition.schedule.interval_end(times.start)..times.end;
+        if later.is_empty() {
+            return times.start;
         }
 
         let tables = SourceTables::new(definition, engine).target_tables(definition);
         match ranges_with_results(&tables, engine, &definition.schedule, later) {
-            Ok(ranges) => ranges.last().map_or(skipped.start, |times| times.end),
+            Ok(ranges) => ranges.last().map_or(times.start, |last| last.end),
             Err(error) => {
                 tracing::warn!(
                     database = self.id.database,
@@ -70,14 +100,20 @@ impl QueryJob {
                     %error,
                     "cannot tell which intervals a continuous query has missed; repair its target, and then backfill it"
                 );
-                skipped.end
+                times.end
             }
         }
     }
 
-    pub(super) fn fill_outage(&mut self, context: &JobContext) {
-        self.unfilled
+    pub(super) fn fill_outage(&self, context: &JobContext) -> Result<()> {
+        let mut gaps = self.gaps(&context.engine)?;
+        let begun = gaps
+            .unfilled
             .take_if(|times| start_backfill(&self.id, times, context));
+        if begun.is_some() {
+            self.record_gaps(&gaps, &context.engine)?;
+        }
+        Ok(())
     }
 }
 

@@ -52,6 +52,7 @@ pub(super) enum RecordKind {
     Restored = b'Z',
     UnsettledWrites = b'A',
     PastDeletes = b'D',
+    RunGaps = b'J',
 }
 
 impl RecordKind {

@@ -186,6 +186,7 @@ impl CatalogTransaction {
     pub fn remove_database_name(&mut self, name: &str) {
         self.batch.delete(database_key(RecordKind::Database, name));
         self.remove_prefix(&database_key(RecordKind::LastRun, name));
+        self.remove_prefix(&database_key(RecordKind::RunGaps, name));
         self.remove_backfills(name);
     }
 
@@ -260,8 +261,9 @@ impl CatalogTransaction {
     }
 
     pub fn remove_last_run(&mut self, database: &str, query: &str) {
-        self.batch
-            .delete(query_key(RecordKind::LastRun, database, query));
+        for kind in [RecordKind::LastRun, RecordKind::RunGaps] {
+            self.batch.delete(query_key(kind, database, query));
+        }
     }
 
     pub fn put_tombstone(&mut self, database: &str, tombstone: &Tombstone) {

@@ -2,6 +2,7 @@
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::record::{ContinuousQuery, LastRun};
+use crate::catalog::run_gaps::RunGaps;
 use crate::ddl::{ChangeContext, save_database, save_database_with};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -76,5 +77,23 @@ pub(crate) fn record_last_runs(state: &EngineState, runs: &[LastRun]) -> Result<
     }
     state.catalog.commit_without_sync(transaction)?;
     state.schema.write().last_runs.extend(recorded);
+    Ok(())
+}
+
+/// Records the gaps of a continuous query, unless it was dropped. The record becomes durable with the next commit.
+pub(crate) fn record_run_gaps(
+    state: &EngineState,
+    database: &str,
+    query: &str,
+    gaps: &RunGaps,
+) -> Result<()> {
+    let _positions = state.positions.lock();
+    if !state.schema.read().has_continuous_query(database, query) {
+        return Ok(());
+    }
+
+    let mut transaction = CatalogTransaction::default();
+    transaction.put_run_gaps(database, query, gaps);
+    state.catalog.commit_without_sync(transaction)?;
     Ok(())
 }

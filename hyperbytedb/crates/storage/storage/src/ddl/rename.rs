@@ -76,7 +76,10 @@ pub(crate) fn rename_database(
         at_ns: *at_ns,
     });
     let runs: Vec<LastRun> = runs.collect();
-    runs.iter().for_each(|run| transaction.put_last_run(run));
+    for run in &runs {
+        transaction.put_last_run(run);
+        transaction.put_run_gaps(to, &run.name, &state.catalog.run_gaps(from, &run.name)?);
+    }
     drop(schema);
     context.commit(state, transaction)?;
 

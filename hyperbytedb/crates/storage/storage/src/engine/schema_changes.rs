@@ -7,6 +7,7 @@ use crate::catalog::organization::OrganizationChange;
 use crate::catalog::part::CorrectionChange;
 use crate::catalog::pin::DatabasePin;
 use crate::catalog::record::{LastRun, MeasurementScope, SeriesPredicate, TableName};
+use crate::catalog::run_gaps::RunGaps;
 use crate::catalog::snapshot::SchemaSnapshot;
 use crate::clock::Version;
 use crate::ddl::apply::{RaftEntry, RaftEntryContent};
@@ -141,6 +142,22 @@ impl Engine {
     /// When the catalog cannot be written.
     pub fn record_last_runs(&self, runs: &[LastRun]) -> Result<()> {
         ddl::continuous_query::record_last_runs(&self.state, runs)
+    }
+
+    /// What [`Engine::record_run_gaps`] has recorded for a continuous query.
+    ///
+    /// # Errors
+    /// When the catalog cannot be read.
+    pub fn run_gaps(&self, database: &str, query: &str) -> Result<RunGaps> {
+        self.state.catalog.run_gaps(database, query)
+    }
+
+    /// Replaces the gaps of a continuous query. A later record of its last run is never durable without them.
+    ///
+    /// # Errors
+    /// When the catalog cannot be written.
+    pub fn record_run_gaps(&self, database: &str, query: &str, gaps: &RunGaps) -> Result<()> {
+        ddl::continuous_query::record_run_gaps(&self.state, database, query, gaps)
     }
 
     /// Applies a schema change.
