@@ -3,7 +3,10 @@
 mod cells;
 mod fields;
 mod request;
+#[cfg(test)]
+mod tests;
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, HashSet};
 use std::io::{self, BufWriter};
 use std::os::unix::net::UnixStream;
@@ -17,7 +20,7 @@ use query::context::QueryContext;
 use query::error::QueryError;
 use query::read::{PointSelection, TableColumn, aggregate_table, scan_table};
 use sql_protocol::{EstimateRows, OpenScan, RowEstimate};
-use storage::{Engine, ReadView, SeriesSet, TimeSpan};
+use storage::{Engine, ReadView, SeriesSet, StorageError, TableSnapshot, TimeSpan};
 
 use self::cells::estimate_cells;
 use self::request::ScanRequest;
@@ -30,6 +33,9 @@ pub(crate) struct ScanSource<'a> {
     storage: &'a Engine,
     user: &'a Identity,
     tables: BTreeMap<u32, &'a VisibleTable>,
+    /// By the ids of the tables. All are taken at the first request, or a later one could see a write without the earlier
+    /// writes to another table. An error counts only if its table is read.
+    snapshots: OnceCell<BTreeMap<u32, Result<TableSnapshot, StorageError>>>,
     /// All scans of a measurement share one view, so that both sides of a self-join see the same points.
     views: Vec<Arc<ReadView>>,
 }
@@ -50,6 +56,7 @@ impl<'a> ScanSource<'a> {
             storage,
             user,
             tables,
+            snapshots: OnceCell::new(),
             views: Vec::new(),
         }
     }
@@ -67,7 +74,7 @@ impl<'a> ScanSource<'a> {
         })?;
         Ok(TableScan {
             request: ScanRequest::new(request, &table.columns, threads)?,
-            view: self.view(table)?,
+            view: self.view(request.table_id, table)?,
         })
     }
 
@@ -132,7 +139,7 @@ impl<'a> ScanSource<'a> {
         Ok(estimate)
     }
 
-    fn view(&mut self, visible: &VisibleTable) -> Result<Arc<ReadView>, SqlError> {
+    fn view(&mut self, id: u32, visible: &VisibleTable) -> Result<Arc<ReadView>, SqlError> {
         // Under the schema lock no rename can separate the table from the name that is checked.
         let (name, user) = self
             .storage
@@ -144,30 +151,41 @@ impl<'a> ScanSource<'a> {
         if let Some(view) = self.views.iter().find(|view| is_same_table(view)) {
             return Ok(view.clone());
         }
-        let view = self
-            .storage
-            .read_view(&name, TimeSpan::ALL)
-            .map_err(QueryError::from)?;
-        // A field that has changed its type since the engine was told of it would be read as nulls.
-        let current: HashSet<TableColumn> = table_columns(self.storage, &visible.table)
-            .into_iter()
-            .map(|column| column.source)
-            .collect();
-        let mut sources = visible.columns.iter().map(|column| &column.source);
-        let has_same_fields =
-            sources.all(|source| matches!(source, TableColumn::Tag(_)) || current.contains(source));
-        let view = view
-            .filter(|view| is_same_table(view) && has_same_fields)
-            .ok_or_else(|| {
-                let measurement = &name.measurement;
-                QueryError::Unavailable(format!(
-                    "measurement {measurement:?} was changed while the statement ran; run it again"
-                ))
-            })?;
-        let view = Arc::new(view);
+
+        let snapshot = self.snapshots.get_or_init(|| self.take_snapshots())[&id]
+            .as_ref()
+            .map_err(|error| QueryError::from(error.clone()))?;
+        // A measurement that was emptied and written again has its new points in another table.
+        if visible.table.is_dropped() || !has_same_fields(self.storage, visible) {
+            return Err(QueryError::from(StorageError::ChangedDuringRead(
+                name.measurement.clone(),
+            ))
+            .into());
+        }
+
+        let view = Arc::new(snapshot.view(TimeSpan::ALL));
         self.views.push(view.clone());
         Ok(view)
     }
+
+    fn take_snapshots(&self) -> BTreeMap<u32, Result<TableSnapshot, StorageError>> {
+        let tables: Vec<_> = self.tables.values().map(|visible| &visible.table).collect();
+        let snapshots = self.storage.snapshots_at_one_moment(&tables);
+        self.tables.keys().copied().zip(snapshots).collect()
+    }
+}
+
+/// A field that has changed its type since the engine was told of it would be read as nulls.
+fn has_same_fields(storage: &Engine, visible: &VisibleTable) -> bool {
+    let current: HashSet<TableColumn> = table_columns(storage, &visible.table)
+        .into_iter()
+        .map(|column| column.source)
+        .collect();
+    visible
+        .columns
+        .iter()
+        .map(|column| &column.source)
+        .all(|source| matches!(source, TableColumn::Tag(_)) || current.contains(source))
 }
 
 /// The length in bytes of a tag's longest value in any series of the table.

@@ -447,6 +447,7 @@ fn build_state(
         wal_entries_lost: AtomicU64::new(0),
         schema: SchemaLock::default(),
         positions: Mutex::new(EnginePositions::default()),
+        publishing: RwLock::default(),
         flush: FlushState::default(),
         deletes,
         reservation: ReservationState::default(),

@@ -13,6 +13,7 @@
 //! 2. `positions`, the WAL positions. It is held for each group commit, schema change, delete and freeze, and for each
 //!    catalog transaction that changes a table's files. `FileInventory::orphans`, the list of orphaned files, has the
 //!    same rank.
+//!    `publishing` (read-write) comes after these two, and before rank 3.
 //! 3. `schema` (read-write): databases, users, tombstones and the set of tables. `RetentionState::clock`, which says
 //!    whether the wall clock is trusted, has the same rank.
 //! 4. `series_bounds`: cached upper bounds on the number of series.
@@ -148,6 +149,9 @@ pub(crate) struct EngineState {
     /// Held during each group commit, schema change and memtable freeze. Schema changes and freezes therefore never
     /// happen in the middle of a write.
     pub positions: Mutex<EnginePositions>,
+    /// Held exclusively while a group commit adds its rows to the memtables. A reader of several tables shares it, and so
+    /// finds them at one moment without waiting for an fsync, as it would for `positions`.
+    pub publishing: RwLock<()>,
     pub flush: FlushState,
     pub deletes: DeleteQueue,
     pub reservation: ReservationState,

@@ -88,6 +88,18 @@ impl Engine {
         Ok(snapshot)
     }
 
+    /// Whole snapshots of several tables, in their order. A write is in all of them or in none, and so are all earlier
+    /// writes. Each fails by itself, as [`Engine::snapshot_of`] does.
+    #[must_use]
+    pub fn snapshots_at_one_moment(&self, tables: &[&Arc<Table>]) -> Vec<Result<TableSnapshot>> {
+        // Most statements read one table, and need not delay the writes to others.
+        let _publishing = (tables.len() > 1).then(|| self.state.publishing.read());
+        tables
+            .iter()
+            .map(|table| self.snapshot_of(table, TimeSpan::ALL))
+            .collect()
+    }
+
     /// As [`Engine::snapshot_of`], for a reader that has listed many tables at `listed_at`, and reads one after the other.
     /// `listed_policy` is the table's retention policy as it was then.
     ///

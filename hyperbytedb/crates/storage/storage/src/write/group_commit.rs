@@ -234,6 +234,7 @@ fn commit_group(state: &EngineState, group: Vec<CommitRequest>) -> bool {
         }
     }
 
+    let publishing = state.publishing.write();
     for commit in commits {
         let mut report = WriteReport {
             rows: commit.row_count(),
@@ -253,6 +254,7 @@ fn commit_group(state: &EngineState, group: Vec<CommitRequest>) -> bool {
         }
         replies.push((commit.reply, result.clone().map(|()| report)));
     }
+    drop(publishing);
 
     debug_assert!(positions.are_ordered(), "{positions:?}");
     state.positions_sender.send_replace(*positions);
