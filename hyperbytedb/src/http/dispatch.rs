@@ -109,7 +109,7 @@ pub fn check_head(
 ) -> Result<(), HttpError> {
     let identity = &admission.identity;
     let parameters = &admission.parameters;
-    let route = route_table::find(request.uri.path()).ok_or(HttpError::NotFound)?;
+    let route = route_table::require(request.uri.path())?;
     route.check_method(&request.method)?;
 
     if request.method == Method::OPTIONS {
@@ -232,7 +232,7 @@ impl RouteBackends {
         request: &mut HttpRequest,
         unknown_page: Option<UnknownPage>,
     ) -> Result<HttpResponse, HttpError> {
-        let route = route_table::find(request.uri.path()).ok_or(HttpError::NotFound)?;
+        let route = route_table::require(request.uri.path())?;
         // Privileges may have changed while the body was arriving.
         request.refresh_identity(&self.engine);
         route.check_method(&request.method)?;

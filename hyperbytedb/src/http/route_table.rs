@@ -237,6 +237,18 @@ pub fn find(path: &str) -> Option<&'static Route> {
     })
 }
 
+/// The route of a path.
+///
+/// # Errors
+/// When there is none.
+pub fn require(path: &str) -> Result<&'static Route, HttpError> {
+    match find(path) {
+        Some(route) => Ok(route),
+        None if path.starts_with("/api/v3/query_") => Err(HttpError::QueryV3),
+        None => Err(HttpError::NotFound),
+    }
+}
+
 fn match_id_segment<'a>(route: &Route, path: &'a str) -> Option<&'a str> {
     path.strip_prefix(route.path.strip_suffix(ID_PLACEHOLDER)?)
 }

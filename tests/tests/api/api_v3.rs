@@ -272,3 +272,20 @@ fn flight_query_gets_a_grpc_error_that_names_the_query_routes() {
         assert!(status.message().contains(part), "{status}");
     }
 }
+
+#[test]
+fn query_routes_answer_501_and_name_the_routes_to_use() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+
+    for path in ["/api/v3/query_sql", "/api/v3/query_influxql"] {
+        let body = json!({"db": "db", "q": "SELECT 1"}).to_string();
+        let posted = client.send("POST", path, &[], body).unwrap();
+        for reply in [posted, client.get(&format!("{path}?db=db&q=SELECT+1"))] {
+            assert_eq!(reply.status, 501, "{path}");
+            assert!(reply.text().contains("/api/v1/sql"), "{}", reply.text());
+        }
+    }
+    assert_eq!(client.get("/api/v3/other").status, 404);
+}

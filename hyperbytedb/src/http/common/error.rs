@@ -52,6 +52,12 @@ pub enum HttpError {
     Parameter(String),
     #[error("404 page not found")]
     NotFound,
+    /// The tools of InfluxDB 3 would report a 404 as a missing database.
+    #[error(
+        "the query routes of InfluxDB 3 are not implemented: send SQL, in ClickHouse's dialect, to /api/v1/sql, and \
+         InfluxQL to /query"
+    )]
+    QueryV3,
     /// Contains the allowed methods.
     #[error("Method Not Allowed")]
     MethodNotAllowed(&'static str),
@@ -226,6 +232,7 @@ impl HttpError {
                 StatusCode::UNSUPPORTED_MEDIA_TYPE
             }
             HttpError::NotFound => StatusCode::NOT_FOUND,
+            HttpError::QueryV3 => StatusCode::NOT_IMPLEMENTED,
             HttpError::MethodNotAllowed(_) => StatusCode::METHOD_NOT_ALLOWED,
             HttpError::Internal | HttpError::IcebergExport(ExportRequestError::Failed(_)) => {
                 StatusCode::INTERNAL_SERVER_ERROR

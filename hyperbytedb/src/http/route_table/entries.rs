@@ -357,7 +357,9 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         `data` does not list such lines one by one. It has one entry for all expired points, and one for all points \
         with a type conflict or over a limit, which gives the reason for the first of them. A third entry stands for \
         the invalid lines beyond the first 1,000. These entries have the `line_number` 0, and their message ends in \
-        `dropped=N`, the number of points.",
+        `dropped=N`, the number of points.\n\n\
+        The query routes of InfluxDB 3, `/api/v3/query_sql` and `/api/v3/query_influxql`, answer 501. Use \
+        [`/api/v1/sql`](#apiv1sql) or [`/query`](#query) instead.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v3/write_lp?db=home" --data-binary 'weather,city=Bern temperature=1.5 1766361600'"#,
         ..Route::new("/api/v3/write_lp", "POST, OPTIONS", RouteAction::WriteV3)
     },
