@@ -5,6 +5,7 @@ mod latest;
 mod limits;
 mod pipelines;
 mod rights;
+mod sums;
 mod winners;
 
 use process_tests::{Node, Reply, Sandbox};

@@ -258,3 +258,34 @@ fn sum_of_integers_fails_exactly_if_the_final_sum_does_not_fit() {
         }
     });
 }
+
+#[test]
+fn sum_of_all_fields_names_the_one_that_does_not_fit() {
+    let lines = [1, 2].map(|time| format!("m a=1i,rx\\ bytes={}i {time}", i64::MAX));
+    let sandbox = Sandbox::new();
+    let node = start_with(&sandbox, &lines);
+
+    let error = node.client().query_error("d", "SELECT sum(*) FROM m");
+    assert!(error.contains(r#"sum("rx bytes"::float)"#), "{error}");
+}
+
+#[test]
+fn cumulative_sum_of_integers_fails_if_a_sum_does_not_fit() {
+    let lines = [1, 2, 3].map(|time| format!("m i={0}i,u={0}u {time}", i64::MAX));
+    let sandbox = Sandbox::new().with("write", "unsigned_integers", "true");
+    let node = start_with(&sandbox, &lines);
+    let client = node.client();
+
+    let fitting = values(client, "SELECT cumulative_sum(u) FROM m WHERE time < 3");
+    assert_eq!(fitting, [[u64::MAX / 2, u64::MAX - 1]]);
+    for field in ["i", "u"] {
+        let error = client.query_error("d", &format!("SELECT cumulative_sum({field}) FROM m"));
+        assert!(error.contains("add ::float"), "{error}");
+
+        let advised = values(
+            client,
+            &format!("SELECT cumulative_sum({field}::float) FROM m"),
+        );
+        assert_eq!(advised[0][1].as_f64(), Some(2_f64.powi(64)));
+    }
+}

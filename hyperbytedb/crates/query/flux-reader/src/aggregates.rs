@@ -197,7 +197,7 @@ fn accepts(function: AggregateFunction, field_type: FieldType) -> bool {
 fn outputs(fields: &[SelectedField], aggregate: &Aggregate) -> Vec<(Range<usize>, ScanOutput)> {
     let function = match aggregate.function {
         AggregateFunction::Count => scan::AggregateFunction::Count,
-        AggregateFunction::Sum => scan::AggregateFunction::Sum,
+        AggregateFunction::Sum => scan::AggregateFunction::CheckedSum,
         AggregateFunction::Mean => scan::AggregateFunction::Mean,
         AggregateFunction::Min => scan::AggregateFunction::Min,
         AggregateFunction::Max => scan::AggregateFunction::Max,

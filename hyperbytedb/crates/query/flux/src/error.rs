@@ -63,6 +63,14 @@ impl Error {
         Self::new(ErrorKind::Limit, message.into(), None)
     }
 
+    /// The error for a sum that does not fit the type of its integers, whether the interpreter or the node adds them.
+    #[must_use]
+    pub fn sum_overflow() -> Self {
+        Self::script(
+            "the sum of these integers does not fit 64 bits: convert them first, with toFloat() or with float() in map()",
+        )
+    }
+
     /// Wraps an error of the node, which passes through the interpreter unchanged.
     pub fn node(cause: impl Into<Cause>) -> Self {
         let cause = cause.into();

@@ -20,6 +20,9 @@ pub enum QueryError {
     /// The statement is invalid because of something that exists already.
     #[error("{1}")]
     Conflict(ConflictKind, String),
+    /// A sum does not fit the type of its integers. It names the stored field, if it is of one.
+    #[error("{}", describe_sum_overflow(.field.as_deref()))]
+    SumOverflow { field: Option<String> },
     /// Some points that the statement writes are rejected, and a retry would not help. All other points are written.
     #[error("{0}")]
     WriteRejected(String),
@@ -42,6 +45,16 @@ pub enum QueryError {
     /// The engine or the storage failed; the message names the file or the cause.
     #[error("{0}")]
     Internal(String),
+}
+
+fn describe_sum_overflow(field: Option<&str>) -> String {
+    let (subject, example) = match field {
+        Some(field) => (format!("the field {field:?}"), influxql::quote_ident(field)),
+        None => ("these integers".to_owned(), "bytes".to_owned()),
+    };
+    format!(
+        "the sum of {subject} does not fit 64 bits: add ::float to the field, as in sum({example}::float)"
+    )
 }
 
 /// How a change conflicts with the schema.
@@ -72,13 +85,6 @@ impl ConflictKind {
 }
 
 impl QueryError {
-    /// The error for a sum that does not fit the type of its values.
-    #[must_use]
-    pub fn sum_overflow() -> Self {
-        let message = "the sum of these integers does not fit 64 bits: add ::float to the field, as in sum(bytes::float)";
-        QueryError::Invalid(message.to_owned())
-    }
-
     /// The error for a statement that was routed to the wrong executor; see [`crate::kind`].
     #[must_use]
     pub fn wrong_executor(statement: &Statement) -> Self {

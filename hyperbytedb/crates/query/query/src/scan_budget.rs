@@ -131,9 +131,10 @@ impl ScanBudget {
     ///
     /// # Errors
     /// For any other statement.
-    pub fn report_overflow(&self) -> Result<(), QueryError> {
+    pub fn report_overflow(&self, field: Option<&str>) -> Result<(), QueryError> {
         if !self.is_continuous {
-            return Err(QueryError::sum_overflow());
+            let field = field.map(str::to_owned);
+            return Err(QueryError::SumOverflow { field });
         }
         self.has_omitted_sums.store(true, Ordering::Relaxed);
         Ok(())

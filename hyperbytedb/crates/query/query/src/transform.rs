@@ -124,7 +124,7 @@ impl Transform {
             }
             Transform::Difference { non_negative } => difference(&series, *non_negative),
             Transform::MovingAverage(n) => moving_average(&series, *n),
-            Transform::CumulativeSum => cumulative_sum(&series),
+            Transform::CumulativeSum => cumulative_sum(&series, budget)?,
             Transform::Elapsed { unit } => elapsed(&series, *unit),
             Transform::Integral { unit } => {
                 let mut integrator = Integrator::new(*unit, *buckets, budget);
@@ -300,28 +300,18 @@ fn moving_average(series: &GroupSeries, n: usize) -> GroupSeries {
     float_series(points)
 }
 
-fn cumulative_sum(series: &GroupSeries) -> GroupSeries {
+/// The running sums, with `None` for those that do not fit the type.
+fn integer_sums<T: exact_sum::Integer>(values: &[T]) -> impl Iterator<Item = Option<T>> {
+    values.iter().scan(0_i128, |sum, value| {
+        *sum += Into::<i128>::into(*value);
+        Some(T::try_from(*sum).ok())
+    })
+}
+
+fn cumulative_sum(series: &GroupSeries, budget: &MemoryBudget) -> Result<GroupSeries, QueryError> {
     let values = match &series.values {
-        Column::Integer(array) => Column::Integer(
-            array
-                .values()
-                .iter()
-                .scan(0_i64, |sum, value| {
-                    *sum = sum.wrapping_add(*value);
-                    Some(*sum)
-                })
-                .collect(),
-        ),
-        Column::Unsigned(array) => Column::Unsigned(
-            array
-                .values()
-                .iter()
-                .scan(0_u64, |sum, value| {
-                    *sum = sum.wrapping_add(*value);
-                    Some(*sum)
-                })
-                .collect(),
-        ),
+        Column::Integer(array) => Column::Integer(integer_sums::<i64>(array.values()).collect()),
+        Column::Unsigned(array) => Column::Unsigned(integer_sums::<u64>(array.values()).collect()),
         _ => Column::Float(
             float_points(series)
                 .scan(0.0, |sum, (_, value)| {
@@ -331,11 +321,17 @@ fn cumulative_sum(series: &GroupSeries) -> GroupSeries {
                 .collect(),
         ),
     };
-    GroupSeries {
+    let sums = GroupSeries {
         times: series.times.clone(),
         values,
         aux: Vec::new(),
+    };
+    if sums.values.null_count() == 0 {
+        return Ok(sums);
     }
+
+    budget.scan_budget().report_overflow(None)?;
+    sums.without_nulls()
 }
 
 fn elapsed(series: &GroupSeries, unit: i64) -> GroupSeries {

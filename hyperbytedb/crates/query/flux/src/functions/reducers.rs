@@ -194,6 +194,57 @@ fn stddev(rows: ValidRows<'_>, values: &[f64], is_sample: bool) -> Option<f64> {
     (count > 0.0).then(|| (squares / (count - f64::from(is_sample))).sqrt())
 }
 
+/// A sum of integers, which may leave their 64 bits on the way.
+pub(super) struct IntegerSum {
+    total: i128,
+    is_unsigned: bool,
+}
+
+impl IntegerSum {
+    pub fn new(kind: Type) -> Self {
+        Self {
+            total: 0,
+            is_unsigned: kind == Type::UInt,
+        }
+    }
+
+    /// Adds one of the [`Vector::ints`].
+    #[inline]
+    pub fn add(&mut self, bits: i64) {
+        self.total += if self.is_unsigned {
+            i128::from(bits.cast_unsigned())
+        } else {
+            i128::from(bits)
+        };
+    }
+
+    /// The sum in the form of [`Vector::ints`]; `None` if it does not fit.
+    #[inline]
+    pub fn bits(&self) -> Option<i64> {
+        if self.is_unsigned {
+            u64::try_from(self.total).ok().map(u64::cast_signed)
+        } else {
+            i64::try_from(self.total).ok()
+        }
+    }
+}
+
+fn integer_sums(ranges: &RowRanges<'_>, values: &[i64], kind: Type) -> Result<Vector> {
+    let mut has_overflow = false;
+    let sums = ranges.map(|rows| {
+        rows.clone().next()?;
+        let mut sum = IntegerSum::new(kind);
+        rows.for_each(|row| sum.add(values[row]));
+        has_overflow |= sum.bits().is_none();
+        sum.bits()
+    })?;
+
+    if has_overflow {
+        return Err(Error::sum_overflow());
+    }
+    Vector::from_options(kind, sums)
+}
+
 /// The number of points behind each row; `None` if the table has no partial aggregates.
 fn weights(table: &Table) -> Option<Vec<i64>> {
     let weights = &table.find(WEIGHT)?.values;
@@ -386,11 +437,7 @@ impl Reduce {
                 Vector::new(Type::Int, ranges.map(count)?, None)
             }
             (Reducer::Sum, Type::Int | Type::UInt) => {
-                let ints = values.ints(table.rows);
-                Vector::from_options(
-                    kind,
-                    ranges.map(|rows| rows.map(|row| ints[row]).reduce(i64::wrapping_add))?,
-                )
+                integer_sums(&ranges, &values.ints(table.rows), kind)
             }
             (Reducer::Spread, Type::Int | Type::UInt) => {
                 let ranks = values.ranks(table.rows);

@@ -6,6 +6,7 @@
 use super::Function;
 use super::arguments::{ColumnNames, PositiveCount, PositiveDuration};
 use super::declare::declare;
+use super::reducers::IntegerSum;
 use crate::error::{Error, Result};
 use crate::stream::Stream;
 use crate::stream::{Input, Operation, Tables, each_table};
@@ -202,17 +203,28 @@ impl Difference {
 }
 
 /// The sum up to each row. A null adds nothing.
-fn running_sums<T: Copy + Default>(column: &Vector, values: &[T], add: fn(T, T) -> T) -> Vec<T> {
-    let mut sum = T::default();
-    let sums = values.iter().enumerate().map(|(row, &value)| {
-        sum = if column.is_valid(row) {
-            add(sum, value)
-        } else {
-            sum
-        };
-        sum
-    });
-    sums.collect()
+fn running_float_sums(column: &Vector, rows: usize) -> Vec<f64> {
+    let mut sum = 0.0;
+    let mut sums = column.floats(rows).into_owned();
+    for (row, value) in sums.iter_mut().enumerate() {
+        if column.is_valid(row) {
+            sum += *value;
+        }
+        *value = sum;
+    }
+    sums
+}
+
+fn running_integer_sums(column: &Vector, rows: usize) -> Result<Vec<i64>> {
+    let mut sum = IntegerSum::new(column.kind());
+    let mut sums = column.ints(rows).into_owned();
+    for (row, value) in sums.iter_mut().enumerate() {
+        if column.is_valid(row) {
+            sum.add(*value);
+        }
+        *value = sum.bits().ok_or_else(Error::sum_overflow)?;
+    }
+    Ok(sums)
 }
 
 /// Columns that are not numeric stay as they are.
@@ -223,16 +235,10 @@ fn cumulative_sum(mut table: Table, names: &[Name]) -> Result<Table> {
         .filter(|column| names.contains(&column.name))
     {
         *values = match values.kind() {
-            Type::Float => Vector::new(
-                Type::Float,
-                running_sums(values, &values.floats(table.rows), |sum, value| sum + value),
-                None,
-            )?,
-            kind @ (Type::Int | Type::UInt) => Vector::new(
-                kind,
-                running_sums(values, &values.ints(table.rows), i64::wrapping_add),
-                None,
-            )?,
+            Type::Float => Vector::new(Type::Float, running_float_sums(values, table.rows), None)?,
+            kind @ (Type::Int | Type::UInt) => {
+                Vector::new(kind, running_integer_sums(values, table.rows)?, None)?
+            }
             _ => continue,
         };
     }

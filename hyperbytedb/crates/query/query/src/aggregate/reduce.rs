@@ -87,7 +87,7 @@ impl Reducer for SumReducer {
         };
         match sum {
             Ok(sum) => out.push(start, &sum, &[]),
-            Err(_) => self.budget.report_overflow()?,
+            Err(_) => self.budget.report_overflow(None)?,
         }
         Ok(())
     }

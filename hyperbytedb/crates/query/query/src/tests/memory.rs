@@ -578,7 +578,7 @@ impl ResultBuilder {
                     && matches!(result, Some((_, Value::Null)))
             };
             if calls.iter().zip(&results).any(overflows) {
-                return Err(QueryError::sum_overflow());
+                return Err(QueryError::SumOverflow { field: None });
             }
             if results.iter().all(Option::is_none) {
                 continue;

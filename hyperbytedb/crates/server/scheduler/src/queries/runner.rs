@@ -152,7 +152,7 @@ pub fn classify_error(error: &QueryError) -> RunFailure {
         },
         cause: match error {
             QueryError::WriteRejected(_) => FailureCause::PartialWrite,
-            QueryError::Invalid(_) => FailureCause::Invalid,
+            QueryError::Invalid(_) | QueryError::SumOverflow { .. } => FailureCause::Invalid,
             QueryError::DatabaseNotFound(_) | QueryError::PolicyNotFound(_) => {
                 FailureCause::Blocked
             }

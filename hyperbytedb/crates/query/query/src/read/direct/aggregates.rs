@@ -355,8 +355,10 @@ impl AggregatePlan<'_> {
         if keys.is_empty() {
             return Ok(Box::new(std::iter::empty()));
         }
-        if total.accumulators.iter().any(|sum| sum.has_overflow()) {
-            self.budget.report_overflow()?;
+        for (call, accumulator) in self.calls.iter().zip(&total.accumulators) {
+            if accumulator.has_overflow() {
+                self.budget.report_overflow(Some(&call.field.name))?;
+            }
         }
 
         let mut order = total.slots.sorted_slots(self.scan.descending);

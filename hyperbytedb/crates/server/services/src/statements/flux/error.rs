@@ -87,6 +87,9 @@ impl From<flux::Error> for FluxError {
 
 /// Wraps an error of the node, so that it passes through the interpreter.
 pub fn to_flux(error: impl Into<FluxError>) -> flux::Error {
-    let error: FluxError = error.into();
-    flux::Error::node(error)
+    match error.into() {
+        // The reader's advice is for InfluxQL.
+        FluxError::Query(QueryError::SumOverflow { .. }) => flux::Error::sum_overflow(),
+        error => flux::Error::node(error),
+    }
 }
