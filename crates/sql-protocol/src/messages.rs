@@ -315,7 +315,7 @@ pub enum PartialFunction {
     /// The number of points, whichever fields they have.
     Points = 0,
     Count = 1,
-    /// Integers wrap around.
+    /// A cell whose sum of integers does not fit their type comes in several rows.
     Sum = 2,
     Min = 3,
     Max = 4,
@@ -325,6 +325,8 @@ pub enum PartialFunction {
     FirstTime = 6,
     /// The same for the latest point.
     LastTime = 7,
+    /// The lower 64 bits of a sum of integers. It never needs further rows, and so is quick for a mean of large ones.
+    WrappingSum = 8,
 }
 
 /// A time range, in nanoseconds with both ends included.

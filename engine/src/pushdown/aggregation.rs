@@ -71,7 +71,7 @@ impl Call {
             (Function::Count, _) => &[PartialFunction::Count],
             (Function::Sum, _) => &[PartialFunction::Sum],
             (Function::IntegerAvg, _) if has_exact_means => &[
-                PartialFunction::Sum,
+                PartialFunction::WrappingSum,
                 PartialFunction::Count,
                 PartialFunction::FloatSum,
             ],
@@ -95,6 +95,7 @@ impl Call {
             PartialFunction::Points
             | PartialFunction::Count
             | PartialFunction::Sum
+            | PartialFunction::WrappingSum
             | PartialFunction::FloatSum => Function::Sum,
             PartialFunction::Min | PartialFunction::FirstTime => Function::Min,
             PartialFunction::Max | PartialFunction::LastTime => Function::Max,
@@ -127,8 +128,9 @@ impl Call {
 /// The sum of integers as an `Int128`. The partial sums wrap around, so they give only its lower 64 bits. The sums as
 /// floats are rounded, but tell how often it has wrapped.
 fn exact_sum(sum: &str, float_sum: &str) -> String {
-    let wraps = format!("round((sum({float_sum}) - sum({sum})) / exp2(64))");
-    format!("toInt128(sum({sum})) + toInt128({wraps}) * toInt128(exp2(64))")
+    let wrapped = format!("sumWithOverflow({sum})");
+    let wraps = format!("round((sum({float_sum}) - {wrapped}) / exp2(64))");
+    format!("toInt128({wrapped}) + toInt128({wraps}) * toInt128(exp2(64))")
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -183,6 +185,10 @@ impl Aggregation {
             };
             match (aggregate_name(aggregate), argument) {
                 (name, None) => Call::new(name, None, table),
+                // It merges the parts of an exact mean. One in the user's text is never replaced.
+                ("sumWithOverflow", Some(Variation::Field(column))) => {
+                    Call::new("sum", Some(*column), table)
+                }
                 (name, Some(Variation::Field(column))) => Call::new(name, Some(*column), table),
                 (name, Some(Variation::Time(1))) => Call::new(name, Some(TIME_COLUMN), table),
                 // ClickHouse turns `count` into this if nothing else uses the field.

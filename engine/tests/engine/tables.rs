@@ -167,6 +167,7 @@ fn partial_array(rows: &[Row], call: PartialCall) -> ArrayRef {
             Arc::new(counts.collect::<Int64Array>())
         }
         PartialFunction::Sum
+        | PartialFunction::WrappingSum
         | PartialFunction::Min
         | PartialFunction::Max
         | PartialFunction::FirstTime

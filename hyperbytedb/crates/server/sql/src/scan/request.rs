@@ -135,8 +135,8 @@ impl ScanRequest {
         plain.into_iter().chain(newest)
     }
 
-    /// Turns a batch of the reader into one of the stream. The reader's sums of integers wrap around, but its means do
-    /// not, so a sum as a float is a mean times its count.
+    /// Turns a batch of the reader into one of the stream. The reader has no sums of integers as floats, so those are
+    /// its means times their counts.
     pub fn complete(&self, mut arrays: Vec<ArrayRef>) -> Vec<ArrayRef> {
         for &(sum, count) in &self.float_sums {
             let means = arrays[sum].as_primitive::<Float64Type>();
@@ -279,7 +279,8 @@ fn aggregate_call(call: PartialCall, table: &[SqlColumn]) -> Result<TableCall, S
         PartialFunction::FirstTime => return Ok(TableCall::FirstTime),
         PartialFunction::LastTime => return Ok(TableCall::LastTime),
         PartialFunction::Count => AggregateFunction::Count,
-        PartialFunction::Sum => AggregateFunction::Sum,
+        PartialFunction::Sum => AggregateFunction::CheckedSum,
+        PartialFunction::WrappingSum => AggregateFunction::Sum,
         // See `ScanRequest::complete`.
         PartialFunction::FloatSum => AggregateFunction::Mean,
         PartialFunction::Min => AggregateFunction::Min,

@@ -28,6 +28,8 @@ use crate::scan::{
 
 /// The number of fields among which to look for one that every point has.
 const CANDIDATES_MAX: usize = 8;
+/// If a sum does not fit its type, the next attempt puts this many times fewer rows into a cell.
+const CELL_SPLIT_FACTOR: usize = 16;
 
 /// What to compute for each cell: the points with the same values of the tags in `keys`, in one bucket of one period.
 #[derive(Debug, Clone)]
@@ -85,8 +87,8 @@ pub struct TablePeriod {
 }
 
 /// Passes partial aggregates of the points in `ranges` to `visit`, in non-empty batches with one array for each key and
-/// then for each call. A cell may come in several rows, and each point is in exactly one. Stops early if `visit`
-/// returns false.
+/// then for each call. A cell may come in several rows, and each point is in exactly one. It always does if a checked sum
+/// would not fit its type. Stops early if `visit` returns false.
 ///
 /// # Errors
 /// When a file is missing or corrupt, a key is a field, or the query is cancelled.
@@ -270,6 +272,8 @@ impl Part<'_> {
         let batches = match aggregate(&scan, window, &calls, &units, context) {
             // Reduced rows need no memory here, and the SQL engine can spill.
             Err(QueryError::MemoryLimit { .. }) => return Ok(None),
+            // The engine may discard that cell, or add it to others with the opposite sign.
+            Err(QueryError::SumOverflow { .. }) => return Ok(None),
             batches => batches?,
         };
 
@@ -311,15 +315,34 @@ impl Part<'_> {
         Ok(arrays)
     }
 
-    /// Reduces the rows of each series and bucket to one.
+    /// Reduces the rows of each series and bucket to one, or to as many as their sums need.
     fn reduce(&self, rows: &Rows, units: &ScanUnits) -> Result<Vec<ArrayRef>, QueryError> {
+        let mut cell_rows_max = rows.len();
+        // This ends at the latest when each sum is a single value.
+        loop {
+            if let Some(arrays) = self.reduce_cells(rows, units, cell_rows_max)? {
+                return Ok(arrays);
+            }
+            cell_rows_max = cell_rows_max.div_ceil(CELL_SPLIT_FACTOR);
+        }
+    }
+
+    /// Returns `None` if a sum does not fit its type.
+    fn reduce_cells(
+        &self,
+        rows: &Rows,
+        units: &ScanUnits,
+        cell_rows_max: usize,
+    ) -> Result<Option<Vec<ArrayRef>>, QueryError> {
         let mut cells = Vec::<Range<usize>>::new();
         let mut runs = Vec::<(SeriesId, usize)>::new();
         for (series, Range { mut start, end }) in rows.by_series() {
             let earlier_cells = cells.len();
             while start < end {
                 let last = self.bucket(rows.times[start]).1;
-                let length = rows.times[start..end].partition_point(|time| *time <= last);
+                let length = rows.times[start..end]
+                    .partition_point(|time| *time <= last)
+                    .min(cell_rows_max);
                 cells.push(start..start + length);
                 start += length;
             }
@@ -353,11 +376,14 @@ impl Part<'_> {
                     for (slot, cell) in cells.iter().enumerate() {
                         accumulator.update(slot, &entries, cell.clone());
                     }
+                    if accumulator.has_overflow() {
+                        return Ok(None);
+                    }
                     arrays.extend(accumulator.finish(&order, false));
                 }
             }
         }
-        Ok(arrays)
+        Ok(Some(arrays))
     }
 
     fn bucket(&self, time: i64) -> (i64, i64) {
