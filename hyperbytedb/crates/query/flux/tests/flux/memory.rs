@@ -82,8 +82,8 @@ impl StoredValue {
 
     fn plus(self, other: Self) -> Self {
         match (&self, &other) {
-            (Self::Int(one), Self::Int(other)) => Self::Int(one.wrapping_add(*other)),
-            (Self::UInt(one), Self::UInt(other)) => Self::UInt(one.wrapping_add(*other)),
+            (Self::Int(one), Self::Int(other)) => Self::Int(one + other),
+            (Self::UInt(one), Self::UInt(other)) => Self::UInt(one + other),
             _ => Self::Float(self.float().unwrap() + other.float().unwrap()),
         }
     }
@@ -322,6 +322,16 @@ impl MemoryStorage {
     }
 }
 
+/// Returns true if a sum of some of these integers may exceed 64 bits.
+fn may_overflow(rows: &Rows) -> bool {
+    let magnitudes = rows.iter().map(|(_, value)| match value {
+        StoredValue::Int(number) => u128::from(number.unsigned_abs()),
+        StoredValue::UInt(number) => u128::from(*number),
+        _ => 0,
+    });
+    i64::try_from(magnitudes.sum::<u128>()).is_err()
+}
+
 fn reduce(function: AggregateFunction, rows: &[(i64, StoredValue)]) -> (i64, StoredValue) {
     let values = || rows.iter().map(|row| row.1.clone());
     let best = |beats: fn(&StoredValue, &StoredValue) -> bool| {
@@ -432,6 +442,9 @@ impl Storage for MemoryStorage {
                 .entry(SeriesKey { tags, ..key })
                 .or_default()
                 .extend(rows);
+        }
+        if aggregate.function == Sum && groups.values().any(may_overflow) {
+            return Ok(None);
         }
         let start = |time: i64| {
             let elapsed = |window: flux::FixedWindow| {

@@ -168,7 +168,7 @@ pub const RULES: &[HarmlessRule] = &[
         description: "InfluxDB returns a wrong number if a sum of integers does not fit 64 bits.",
         explains: |exchange, difference| {
             only_new_fails_with(difference, "does not fit 64 bits")
-                && calls_any(exchange, difference, &["sum"])
+                && calls_any(exchange, difference, &["sum", "cumulative_sum"])
         },
     },
     HarmlessRule {

@@ -40,6 +40,9 @@ const DIFFERENCES: &[(&str, &[&str])] = &[
     ),
 ];
 
+/// The cases in which InfluxDB's sum of integers has wrapped around. They must fail.
+const WRAPPED_SUMS: [&str; 1] = ["program-083"];
+
 pub struct Case {
     pub id: String,
     pub script: String,
@@ -98,6 +101,11 @@ pub fn cases() -> Vec<Case> {
 impl Case {
     /// What is wrong with an answer. A listed difference must differ.
     pub fn problem(&self, got: &Answer) -> Option<String> {
+        if WRAPPED_SUMS.contains(&&*self.id) {
+            let is_refused = matches!(got, Err(error) if error.contains("does not fit 64 bits"));
+            return (!is_refused).then(|| format!("{}: the sum is not refused", self.id));
+        }
+
         let is_listed = DIFFERENCES.iter().any(|(_, ids)| ids.contains(&&*self.id));
         // Otherwise a case of a wrong call would pass for as long as its function is missing.
         if let (Err(recorded), Err(error)) = (&self.answer, got)
