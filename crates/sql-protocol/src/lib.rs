@@ -25,7 +25,7 @@ pub use frame::{receive, send};
 pub use messages::*;
 
 /// Changes whenever the messages change meaning. The engine refuses to serve a node with another version.
-pub const PROTOCOL_VERSION: u32 = 8;
+pub const PROTOCOL_VERSION: u32 = 9;
 
 /// The chDB release that the engine is written for; `scripts/setup` downloads it.
 pub const CHDB_VERSION: &str = "26.7.3";

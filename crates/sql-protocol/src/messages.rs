@@ -65,6 +65,9 @@ pub struct Start {
     /// Narrows reads even where that costs more than it saves. Tests set this to get by with small tables.
     #[prost(bool, tag = "7")]
     pub ignore_costs: bool,
+    /// The TZif file of each time zone, by its name. They replace the rules that are built into chDB.
+    #[prost(btree_map = "string, bytes", tag = "8")]
+    pub zone_rules: BTreeMap<String, Bytes>,
 }
 
 /// Applies `changes`, then runs one statement.

@@ -1,7 +1,7 @@
 //! Finds out whether cells of an hour can serve the dates of a time zone, and whether they are cheaper than rows.
 //!
 //! They can if every local day from 1970 to 2105 begins at a whole hour of UTC. ClickHouse itself is asked, because
-//! another copy of the zone's rules could differ from its own.
+//! other code could treat a change of the clocks in another way.
 //!
 //! A cell costs far more than a row, and a day has 24 of them. They are therefore used only if the node estimates that
 //! each has several points. The same goes for cells with their first or last time, which cost more than other cells.

@@ -1,6 +1,6 @@
 //! The grid of a key of `WITH FILL`: the buckets to which it rounds the column `time`.
 //!
-//! ClickHouse computes every bucket here, since another copy of a zone's rules could differ from its own. Times are
+//! ClickHouse computes every bucket here, since other code could treat a change of the clocks in another way. Times are
 //! nanoseconds since 1970, and a date is its midnight in UTC.
 
 use std::ops::Range;

@@ -4,6 +4,7 @@ mod catalog;
 mod connection;
 mod control;
 mod execute;
+mod library;
 mod output;
 mod planning;
 mod prefetch;
@@ -14,6 +15,7 @@ mod scans;
 mod self_test;
 mod spill;
 mod stream;
+mod zone_rules;
 
 use std::fmt::Display;
 use std::os::fd::AsRawFd;
@@ -84,7 +86,9 @@ fn confine(start: &Start, socket: &UnixStream) -> Result<(), EngineError> {
     Ok(())
 }
 
-fn start_chdb(start: Start, control: &Arc<Control>) -> Result<Executor, EngineError> {
+fn start_chdb(mut start: Start, control: &Arc<Control>) -> Result<Executor, EngineError> {
+    zone_rules::replace(std::mem::take(&mut start.zone_rules))?;
+
     // chDB's handlers would print a stack trace and wait; the node reports a crash by itself.
     chdb_rust::runtime::signal_handlers(false);
     let admin = Connection::open_writable()?;

@@ -28,6 +28,7 @@ pub fn start_message() -> Start {
         threads: 2,
         skip_statement_checks: false,
         ignore_costs: true,
+        zone_rules: BTreeMap::new(),
     }
 }
 

@@ -15,6 +15,7 @@ use metrics::{counter, gauge};
 use parking_lot::Mutex;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, WaitIdStatus, kill_process, waitid};
 use sql_protocol::{EngineMessage, Event, NodeMessage, PROTOCOL_VERSION, Request, Start};
+use time_zones::Zone;
 
 use crate::error::SqlError;
 use crate::metrics::{ENGINE_STARTS, PROCESSES};
@@ -135,6 +136,9 @@ impl EngineProcess {
             threads: limits.threads,
             skip_statement_checks: false,
             ignore_costs: std::env::var_os(IGNORE_COSTS_VARIABLE).is_some(),
+            zone_rules: Zone::all()
+                .map(|zone| (zone.name().to_string(), zone.tzif().into()))
+                .collect(),
         };
         self.send(Request::Start(start), None)?;
         self.socket.set_read_timeout(Some(START_TIMEOUT))?;
