@@ -10,6 +10,7 @@ mod comparisons;
 mod copies;
 mod corrections;
 mod correlated;
+mod date_line;
 mod decimals;
 mod defaults;
 mod edits;
@@ -131,6 +132,7 @@ pub fn rewrite(
     }
     casts::rewrite(&mut rewriter);
     time_literals::read_in_zones(&mut rewriter);
+    date_line::check(&rewriter, statement)?;
     statistics::rewrite(&mut rewriter);
     repair(&mut rewriter, statement, &times, circumstances.now)?;
     epochs::rewrite(&mut rewriter, &times)?;

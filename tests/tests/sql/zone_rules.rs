@@ -20,7 +20,7 @@ const ZONES_PER_NODE: usize = 100;
 /// 2026-12-10T07:30:00Z. Vancouver's clocks then show 00:30, and by chDB's own rules 23:30.
 const POINT: &str = "m v=1 1796887800000000000";
 
-/// The zones that have moved across the date line, whose offsets ClickHouse computes wrongly.
+/// The zones that have moved across the date line, for which SQL refuses to compute an offset.
 const MOVED_ZONES: [&str; 7] = [
     "Kwajalein",
     "Pacific/Apia",
@@ -129,6 +129,46 @@ fn every_zone_has_the_offsets_of_influxql_in_this_year_and_the_next() {
     }
 
     assert!(differing.is_empty(), "{differing:?}");
+}
+
+#[test]
+fn zone_that_crossed_the_date_line_has_the_clocks_of_influxql_and_a_substitute_for_its_offset() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    write_samples(&sql, &MOVED_ZONES);
+
+    for zone in MOVED_ZONES {
+        let expected = times_in_influxql(&sql, &[zone]);
+        let expected_clocks: Vec<&str> = expected[0].iter().map(|time| &time[..19]).collect();
+        let select = |format: &str| {
+            format!("SELECT formatDateTime(time, '{format}', '{zone}') FROM m ORDER BY time")
+        };
+        assert_eq!(sql.names(&select("%FT%T")), expected_clocks, "{zone}");
+
+        let error = sql.error(&select("%z"), 400);
+        let substitute = error.split('\'').nth(1).unwrap();
+        assert_eq!(times_in_sql(&sql, &[substitute]), expected, "{error}");
+    }
+
+    for (sql, statement) in [
+        (
+            &sql.with("param_zone", "Pacific/Apia"),
+            "SELECT timeZoneOffset(toTimeZone(time, {zone:String})) FROM m",
+        ),
+        (
+            &sql,
+            "SELECT extract(timezone_hour FROM now()) SETTINGS session_timezone = 'Pacific/Kanton'",
+        ),
+        (
+            &sql,
+            "SELECT fromUTCTimestamp(toDateTime(1796887800), 'Pacific/Apia')",
+        ),
+    ] {
+        assert!(
+            sql.error(statement, 400).contains("date line"),
+            "{statement}"
+        );
+    }
 }
 
 #[test]
