@@ -30,6 +30,15 @@ fn evenly_counted(length: Interval) -> Interval {
     Interval { count, unit }
 }
 
+/// Returns true if `toStartOfInterval` would count these buckets in UTC, although they can begin at other times in a zone.
+fn is_misaligned_in_zones(length: Interval) -> bool {
+    let one_unit = Interval { count: 1, ..length };
+    let is_short_unit = one_unit.nanoseconds().is_some_and(|unit| unit < HOUR);
+    let follows_clocks =
+        |ns: i64| ns > 0 && (DAY % ns == 0 || ns % HOUR == 0) && ZONE_STEP % ns != 0;
+    is_short_unit && length.nanoseconds().is_some_and(follows_clocks)
+}
+
 pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, times: &Times<'_>) -> Result<(), EngineError> {
     let outline = rewriter.outline;
     for index in outline.all() {
@@ -59,7 +68,7 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, times: &Times<'_>) -> Result<
         let Some(length) = read_interval(rewriter, second.clone())? else {
             continue;
         };
-        if may_start_with_length
+        if (may_start_with_length || is_misaligned_in_zones(length))
             && let [third] = rest
             && let Some(Alignment::Zone(_)) = read_alignment(rewriter, third.clone())?
         {
@@ -173,7 +182,14 @@ fn read_alignment(
     if let Some(offset) = read_interval(rewriter, span.clone())? {
         return Ok(offset.nanoseconds().map(Alignment::Offset));
     }
-    match rewriter.evaluate(span.clone())? {
+    let value = match &rewriter.outline.tokens[span.clone()] {
+        // A question would make planning slower.
+        [text] if text.kind == TokenKind::String => {
+            Some(("String".to_owned(), text.value().into_owned()))
+        }
+        _ => rewriter.evaluate(span.clone())?,
+    };
+    match value {
         Some((data_type, text))
             if data_type == "String" && text.starts_with(char::is_alphabetic) =>
         {
@@ -202,7 +218,11 @@ fn is_unaffected_by_zone(
     zone: &str,
 ) -> Result<bool, EngineError> {
     let may_be = |ns: &i64| *ns < HOUR && HOUR % ns == 0 && ns % SECOND == 0 && ZONE_STEP % ns != 0;
-    let Some(nanoseconds) = length.nanoseconds().filter(may_be) else {
+    let Some(nanoseconds) = length
+        .nanoseconds()
+        .filter(may_be)
+        .filter(|_| zone != "UTC")
+    else {
         return Ok(false);
     };
 

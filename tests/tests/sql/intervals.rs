@@ -109,6 +109,8 @@ fn bucket_in_a_zone_is_the_same_in_any_unit() {
                 "WITH toStartOfInterval(time, INTERVAL {hours} HOUR, '{zone}') AS expected
                  SELECT countIf(time_bucket('{minutes} minutes', time, '{zone}') = expected
                      AND date_bin(INTERVAL {seconds} SECOND, time, '{zone}') = expected
+                     AND toStartOfInterval(time, INTERVAL {seconds} SECOND, '{zone}') = expected
+                     AND toStartOfInterval(time, toIntervalMinute({minutes}), concat('', '{zone}')) = expected
                      AND time_bucket(time, INTERVAL {minutes} MINUTE, '{zone}') = expected) FROM {times}"
             );
             assert_eq!(sql.value(&statement), 1000, "{statement}");
@@ -126,7 +128,8 @@ fn bucket_that_divides_a_day_is_counted_from_the_midnight_of_its_zone() {
             let statement = format!(
                 "WITH toUnixTimestamp64Milli(time) AS instant, toInt64(toStartOfDay(time, '{zone}')) * 1000 AS midnight,
                      time_bucket('{milliseconds}ms', time, '{zone}') AS bucket
-                 SELECT countIf(toUnixTimestamp64Milli(toDateTime64(bucket, 3)) = instant - (instant - midnight) % {milliseconds})
+                 SELECT countIf(toUnixTimestamp64Milli(toDateTime64(bucket, 3)) = instant - (instant - midnight) % {milliseconds}
+                     AND toStartOfInterval(time, INTERVAL {milliseconds} MILLISECOND, '{zone}') = bucket)
                  FROM {times}"
             );
             assert_eq!(sql.value(&statement), 1000, "{statement}");
