@@ -12,6 +12,7 @@ pub mod code {
     pub const BAD_ARGUMENTS: u32 = 36;
     pub const ILLEGAL_TYPE_OF_ARGUMENT: u32 = 43;
     pub const ILLEGAL_COLUMN: u32 = 44;
+    pub const UNKNOWN_FUNCTION: u32 = 46;
     pub const UNKNOWN_IDENTIFIER: u32 = 47;
     pub const NOT_IMPLEMENTED: u32 = 48;
     pub const LOGICAL_ERROR: u32 = 49;
@@ -44,6 +45,10 @@ pub mod code {
     pub const ACCESS_DENIED: u32 = 497;
     pub const STD_EXCEPTION: u32 = 1001;
 }
+
+const SUM_OVERFLOW: &str = "a sum of integers does not fit into 64 bits; write sum(toInt128(n)) for all digits, or sum(n::float)";
+
+pub const QUANTILE_MEMORY_ADVICE: &str = "median and quantile keep all values in memory; quantileTDigest(0.5)(v) needs little, and gives an estimate";
 
 /// Other joins spill to disk by themselves. The setting names no second algorithm, so a join that it cannot serve is refused
 /// instead of losing a condition.
@@ -135,6 +140,41 @@ pub fn is_type_error(error: &EngineError) -> bool {
             | code::NO_COMMON_TYPE
             | code::INVALID_LIMIT_EXPRESSION
     )
+}
+
+/// Returns false for an error that the statement has whatever rows its tables hold.
+#[must_use]
+pub fn may_depend_on_rows(error: &EngineError) -> bool {
+    !matches!(
+        error.code,
+        code::UNKNOWN_FUNCTION
+            | code::UNKNOWN_IDENTIFIER
+            | code::UNKNOWN_TYPE
+            | code::UNKNOWN_TABLE
+            | code::SYNTAX_ERROR
+            | code::MULTIPLE_EXPRESSIONS_FOR_ALIAS
+            | code::NOT_AN_AGGREGATE
+            | code::NO_COMMON_TYPE
+    )
+}
+
+/// Explains the failure of an `accurateCast` that a correction has added to `text`. Its type tells which one that was.
+#[must_use]
+pub fn explain_checked_cast(error: EngineError, text: &str) -> EngineError {
+    let source = error.message.strip_prefix("Value in column ");
+    let source = source.and_then(|rest| rest.split_once(" cannot be safely converted"));
+    let message = match source.filter(|_| !text.contains("accurateCast")) {
+        Some(("Int128" | "UInt128", _)) => SUM_OVERFLOW,
+        Some(("UInt64", _)) => {
+            "an unsigned integer above 2^63 stands beside a signed one, and no 64-bit type holds both; cast both to Int128"
+        }
+        Some(("Float64", _)) => {
+            "a computed interval, or a number that is added to a time, has a fraction that would be cut off; round it, \
+             or use a smaller unit, as in toIntervalSecond(round(hours * 3600))"
+        }
+        _ => return error,
+    };
+    engine_error(error.code, message)
 }
 
 #[must_use]

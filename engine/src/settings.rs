@@ -47,6 +47,9 @@ pub const SKIP_NULLS_FROM_SHARE: &str = "short_circuit_function_evaluation_for_n
 /// With this setting, a block stores the values that a join repeats only once, and an `ASOF JOIN` misreads a nullable time there.
 pub const REPEATS_LAZILY: &str = "enable_lazy_columns_replication";
 
+/// Without this setting, functions such as `toStartOfDay` wrap around before 1970 and after 2105.
+pub const WIDE_ROUNDED_TIMES: &str = "enable_extended_results_for_datetime_functions";
+
 /// Adds a condition to each use of a table.
 pub const TABLE_FILTERS: &str = "additional_table_filters";
 

@@ -169,6 +169,23 @@ impl<'a> Statement<'a> {
     }
 }
 
+/// The query in an `EXPLAIN` or a `DESCRIBE (…)`, without the clauses after its brackets. Any other text is a query itself.
+#[must_use]
+pub fn inspected_query(text: &str) -> Option<&str> {
+    let start = tokenize(text).find(starts_query)?;
+    let query = &text[start.offset..];
+    if !tokenize(text).next()?.is_keyword("describe") {
+        return Some(query);
+    }
+
+    let mut depth = 0;
+    let close = tokenize(query).find(|token| {
+        depth += i32::from(token.is_symbol('(')) - i32::from(token.is_symbol(')'));
+        depth == 0
+    })?;
+    query.get(1..close.offset)
+}
+
 /// Returns true if the statement may list databases.
 #[must_use]
 pub fn lists_databases(text: &str) -> bool {

@@ -26,6 +26,7 @@ mod cells;
 mod constant;
 mod dependencies;
 mod fields;
+mod hazards;
 mod join_order;
 mod partials;
 mod pattern;
@@ -53,9 +54,11 @@ use self::aggregation::Aggregation;
 pub(crate) use self::aggregation::Call;
 pub use self::dependencies::RowProvider;
 use self::dependencies::{Dependency, find_dependencies};
+pub use self::hazards::Hazards;
 use self::join_order::JoinSides;
 use self::partials::PartialScan;
 pub use self::partials::PartialTable;
+pub(crate) use self::partials::partial_column_type;
 use self::plan::Plan;
 use self::ranking::Ranking;
 pub use self::reads::Copies;
@@ -64,6 +67,7 @@ use self::rows::RowSet;
 pub use self::table_filters::table_filters;
 use self::value::Scope;
 pub use self::volatility::ClockUse;
+use crate::schema::FIRST_TEMPORARY_ID;
 use crate::statement::is_name;
 
 /// The tables by id.
@@ -139,8 +143,9 @@ pub struct ScanPlan {
     partials: BTreeMap<u32, PartialScan>,
     /// For each join, its sides if they may be swapped.
     joins: Vec<Option<JoinSides>>,
-    /// Whether a step may compute `avg` of 64-bit integers.
-    averages_integers: bool,
+    hazards: Hazards,
+    /// Whether the scans turn -0.0 into 0.
+    pub unites_zeros: bool,
     needs_no_rows: bool,
 }
 
@@ -154,11 +159,34 @@ impl ScanPlan {
         }
     }
 
-    /// Returns false if the statement is known to compute no `avg` of 64-bit integers.
     #[must_use]
-    pub fn may_average_integers(&self) -> bool {
+    pub fn hazards(&self) -> Hazards {
         // Only a statement without a plan has no columns.
-        self.averages_integers || self.result.is_empty()
+        if self.result.is_empty() {
+            Hazards::UNKNOWN
+        } else {
+            self.hazards
+        }
+    }
+
+    /// Asks for the rows before 1970 and after 2105 among those that the statement needs of a table, if there can be any.
+    #[must_use]
+    pub fn distant_rows(&self, table_id: u32) -> Option<EstimateRows> {
+        let request = self.request(table_id, Vec::new(), false)?;
+        let newest = request.newest.iter().flat_map(|rows| &rows.ranges);
+        let needed = (request.ranges.iter().chain(newest))
+            .map(|range| RowSet::between(range.min_time.into(), range.max_time.into()));
+
+        let distant =
+            RowSet::between(i128::MIN, -1).union(&RowSet::between(time::DATE_TIME_END, i128::MAX));
+        let ranges = RowSet::union_of_ranges(needed)
+            .intersection(&distant)
+            .into_ranges();
+        (!ranges.is_empty()).then(|| EstimateRows {
+            table_id: request.table_id,
+            ranges,
+            ..EstimateRows::default()
+        })
     }
 
     /// The request for `columns` of a table, which must be ascending, or `None` if no rows are needed. `clock_ticked`
@@ -250,7 +278,7 @@ impl ScanPlan {
     }
 
     fn merge(&mut self, other: Self) {
-        self.averages_integers |= other.averages_integers;
+        self.hazards |= other.hazards;
         self.joins.extend(other.joins);
         self.plans.extend(other.plans);
         self.reads.extend(other.reads);
@@ -286,7 +314,7 @@ pub struct Planner<'a> {
 impl Planner<'_> {
     #[must_use]
     pub fn plan(&self, query: &str) -> ScanPlan {
-        if !self.names_table(query) {
+        if named_tables(self.tables, query, self.parameters).is_empty() {
             return ScanPlan::default();
         }
 
@@ -334,16 +362,6 @@ impl Planner<'_> {
         format!("{query}\n{}", self.table_filters)
     }
 
-    fn names_table(&self, query: &str) -> bool {
-        let names = tokenize(query).filter(is_name).map(|token| token.value());
-        let names: BTreeSet<_> = names
-            .chain(self.parameters.values().map(Into::into))
-            .collect();
-        self.tables
-            .values()
-            .any(|table| names.contains(table.name.as_str()))
-    }
-
     fn explain(&self, query: &str) -> Option<Plan> {
         let settings = subquery::settings_clause(query);
         let sql = format!("EXPLAIN json = 1, actions = 1, header = 1 {query} {settings}");
@@ -383,4 +401,19 @@ impl Planner<'_> {
         }
         Some(scans)
     }
+}
+
+/// The ids of the tables whose names a query or its parameters have.
+#[must_use]
+pub fn named_tables(
+    tables: &Tables,
+    query: &str,
+    parameters: &BTreeMap<String, String>,
+) -> Vec<u32> {
+    let names = tokenize(query).filter(is_name).map(|token| token.value());
+    let names: BTreeSet<_> = names.chain(parameters.values().map(Into::into)).collect();
+    (tables.values())
+        .filter(|table| table.id < FIRST_TEMPORARY_ID && names.contains(table.name.as_str()))
+        .map(|table| table.id)
+        .collect()
 }

@@ -15,6 +15,9 @@ use sql_protocol::{Column, ColumnType, OpenScan, PartialCall, PartialFunction, P
 use super::aggregation::{Aggregation, Call};
 use super::cells::Cells;
 use super::{ScanPlan, subquery};
+use crate::schema::sql_type;
+
+const COLUMN_PREFIX: &str = "_partial_";
 
 /// A table with a further column for each partial aggregate.
 #[derive(Debug, Clone, PartialEq)]
@@ -36,13 +39,12 @@ impl PartialTable {
     ) -> Self {
         let parts = calls.iter().flat_map(|call| call.parts(has_exact_means));
         let parts: BTreeSet<_> = parts.collect();
-        let column = |part: &PartialCall| Column {
-            name: column_name(*part),
-            column_type: match part.function() {
-                PartialFunction::Points | PartialFunction::Count => ColumnType::Integer.into(),
-                PartialFunction::FloatSum => ColumnType::Float.into(),
-                _ => source.columns[part.column as usize].column_type,
-            },
+        let column = |part: &PartialCall| {
+            let column_type = part_type(*part, source);
+            Column {
+                name: column_name(*part, column_type),
+                column_type: column_type.into(),
+            }
         };
         let mut table = Table {
             id,
@@ -59,7 +61,8 @@ impl PartialTable {
 
     /// The expression that replaces a call.
     pub(crate) fn merge_expression(&self, call: Call) -> String {
-        let names: Vec<_> = call.parts(self.has_exact_means).map(column_name).collect();
+        let name = |part| column_name(part, part_type(part, &self.table));
+        let names: Vec<_> = call.parts(self.has_exact_means).map(name).collect();
         call.merge_expression(&names)
     }
 
@@ -86,9 +89,28 @@ impl PartialTable {
     }
 }
 
-fn column_name(part: PartialCall) -> String {
-    let function = format!("{:?}", part.function()).to_lowercase();
-    format!("_partial_{function}_{}", part.column)
+fn part_type(part: PartialCall, source: &Table) -> ColumnType {
+    match part.function() {
+        PartialFunction::Points | PartialFunction::Count => ColumnType::Integer,
+        PartialFunction::FloatSum => ColumnType::Float,
+        _ => source.columns[part.column as usize].column_type(),
+    }
+}
+
+/// The name ends with the type, so that the text of a merge tells whether it adds up integers.
+fn column_name(part: PartialCall, column_type: ColumnType) -> String {
+    let name = format!("{:?}_{}_{column_type:?}", part.function(), part.column);
+    format!("{COLUMN_PREFIX}{}", name.to_lowercase())
+}
+
+/// Returns `None` for a column that is no partial aggregate, and an empty type for one whose sum cannot overflow.
+pub(crate) fn partial_column_type(name: &str) -> Option<&'static str> {
+    let parts: Vec<_> = name.strip_prefix(COLUMN_PREFIX)?.split('_').collect();
+    Some(match parts[..] {
+        ["sum", _, "integer"] => sql_type(ColumnType::Integer),
+        ["sum", _, "unsigned"] => sql_type(ColumnType::Unsigned),
+        _ => "",
+    })
 }
 
 /// How to ask the node for the rows of a [`PartialTable`].

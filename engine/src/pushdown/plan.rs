@@ -12,6 +12,7 @@ use sql_protocol::ColumnType;
 use super::aggregation::Aggregation;
 use super::asof::equal_tags;
 use super::constant::base_type;
+use super::hazards::Hazards;
 use super::join_order::{JoinSides, ScannedRows, ignores_order_of_joins, is_join};
 use super::ranking::{Ranking, SortKey, limited_window};
 use super::reads::Read;
@@ -74,7 +75,7 @@ impl Plan {
         };
         let flow = walker.visit(&self.0)?;
         walker.finish(flow, &Json::Null);
-        walker.scans.averages_integers = averages_integers(&self.0);
+        walker.scans.hazards = Hazards::of_step(&self.0);
         if !ignores_order_of_joins(&self.0) {
             walker.scans.joins.fill(None);
         }
@@ -152,25 +153,6 @@ fn is_repeatable(step: &Json) -> bool {
         _ => is_stream(step),
     };
     is_known && list(step, "Plans").iter().all(is_repeatable)
-}
-
-/// A window step does not show the types of its arguments, so any column that reaches it counts.
-fn averages_integers(step: &Json) -> bool {
-    let is_mean = |name: &str| name.starts_with("avg");
-    let is_integer = |data_type: &Json| {
-        data_type
-            .as_str()
-            .is_some_and(|name| name.contains("Int64"))
-    };
-    let children = list(step, "Plans");
-    let in_aggregate = list(step, "Aggregates").iter().any(|aggregate| {
-        is_mean(aggregate_name(aggregate))
-            && is_integer(&aggregate["Function"]["Argument Types"][0])
-    });
-    let mut inputs = children.iter().flat_map(|child| list(child, "Header"));
-    let in_window = (list(step, "Functions").iter().filter_map(Json::as_str)).any(is_mean)
-        && inputs.any(|column| is_integer(&column["Type"]));
-    in_aggregate || in_window || children.iter().any(averages_integers)
 }
 
 struct Walker<'a> {

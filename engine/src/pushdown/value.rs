@@ -18,6 +18,8 @@ pub(super) enum Value {
     Time(TimeExpression),
     /// The tag with this column index.
     Tag(u32),
+    /// That tag, but null where it is missing.
+    TagOrNull(u32),
     /// The field with this column index.
     Field(u32),
     /// Whether the field with this column index is null.
@@ -101,6 +103,15 @@ impl Scope {
         }
 
         match (function, arguments) {
+            ("nullIf", [Value::Tag(column), Value::Constant(Constant::String(text))]) => {
+                text.is_empty().then_some(Value::TagOrNull(*column))
+            }
+            ("isNull", [Value::TagOrNull(column)]) => {
+                self.call("empty", &[&Value::Tag(*column)], result_type)
+            }
+            ("isNotNull", [Value::TagOrNull(column)]) => {
+                self.call("notEmpty", &[&Value::Tag(*column)], result_type)
+            }
             ("isNull", [Value::Field(column)]) => Some(Value::IsNull(*column)),
             // ClickHouse turns `isNull` into this if nothing else uses the field.
             (

@@ -23,6 +23,7 @@ pub(super) enum Rule {
     MixedNumbers,
     Decimals,
     NullForEmpty,
+    NullableAggregate,
     NullKeysOfTotals,
     NullKeysInRange,
     NullableNeighbour,
@@ -36,6 +37,7 @@ pub(super) enum Rule {
     NullableCast,
     TimeConstant,
     TimestampFraction,
+    WideDate,
     Epoch,
 }
 

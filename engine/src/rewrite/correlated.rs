@@ -3,13 +3,14 @@
 use sql_protocol::EngineError;
 use sql_syntax::quote_string;
 
+use super::columns::query_at;
 use super::outline::{Clause, Outline, Select, Span};
 use super::sources::sources;
 use super::{Rewriter, refusal};
 
 /// A query in brackets after one of these is no value.
 #[rustfmt::skip]
-const BEFORE_TABLE: [&str; 11] = [
+pub(super) const BEFORE_TABLE: [&str; 11] = [
     "exists", "in", "any", "some", "all", "from", "join", "as", "union", "except", "intersect",
 ];
 /// An expression of aggregates can have a value without rows only if it has a name that begins like one of these.
@@ -51,7 +52,7 @@ pub(super) fn is_in_expression(outline: &Outline<'_>, select: &Select) -> bool {
 }
 
 /// The queries that have this one in an expression, and not among their tables.
-fn outer_queries<'a>(
+pub(super) fn outer_queries<'a>(
     outline: &'a Outline<'a>,
     select: &Select,
 ) -> impl Iterator<Item = &'a Select> + use<'a> {
@@ -96,7 +97,8 @@ pub(super) fn supply_result_of_no_rows(
         return Ok(());
     }
 
-    match result_of_no_rows(rewriter, select, value.clone())? {
+    let list = rewriter.text(select.clause(Clause::Select).unwrap_or_default());
+    match result_of_no_rows(rewriter, select, &list)? {
         Some(NoRows::Null) => Ok(()),
         Some(NoRows::Value(constant)) if select.clause(Clause::Having).is_none() => {
             // Unlike null, an empty array cannot be the result of rows that match.
@@ -143,24 +145,71 @@ fn single_value<'a>(outline: &'a Outline<'a>, open: usize) -> Option<(&'a Select
     }
 }
 
+/// Returns true if the token can give an expression a value although a column in it is null.
+pub(super) fn absorbs_null(outline: &Outline<'_>, index: usize) -> bool {
+    let name = outline.tokens[index].text.to_ascii_lowercase();
+    let is_column = outline.is_operand(index) && outline.function(index).is_none();
+    let has_prefix = (NULL_ABSORBING_PREFIXES.iter()).any(|prefix| name.starts_with(prefix));
+    has_prefix && (!is_column || name == "case")
+}
+
 fn may_have_value_without_rows(rewriter: &Rewriter<'_>, value: Span) -> Result<bool, EngineError> {
     let outline = rewriter.outline;
-    let absorbs_null = |index: usize| {
-        let name = outline.tokens[index].text.to_ascii_lowercase();
-        let is_column = outline.is_operand(index) && outline.function(index).is_none();
-        let has_prefix = (NULL_ABSORBING_PREFIXES.iter()).any(|prefix| name.starts_with(prefix));
-        has_prefix && (!is_column || name == "case")
-    };
-    if !outline.own_tokens(value.clone()).any(absorbs_null) {
+    let mut tokens = outline.own_tokens(value.clone());
+    Ok(tokens.any(|index| absorbs_null(outline, index)) && rewriter.has_aggregate(value, false)?)
+}
+
+/// An aggregate without `GROUP BY` has a row even if its input has none. ClickHouse loses that row in a correlated
+/// subquery, where only [`supply_result_of_no_rows`] can make up for it.
+pub(super) fn refuse_lost_rows(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
+    let outline = rewriter.outline;
+    for select in &outline.selects {
+        let is_one_group = select.clause(Clause::GroupBy).is_none()
+            && select.clause(Clause::From).is_some()
+            && is_in_expression(outline, select);
+        let tokens = select.span().start - 1..select.span().end;
+        if is_one_group && needs_row(rewriter, select)? && is_correlated(rewriter, tokens)? {
+            // The statement's own error says more.
+            if !rewriter.is_valid(&rewriter.query(&rewriter.edits))? {
+                return Ok(());
+            }
+            return Err(refusal(
+                "an aggregate in this correlated subquery would have no row where nothing matches; select it in the \
+                 subquery itself and compute the rest outside, as in (SELECT count(*) …) = 0, or use LEFT JOIN and \
+                 GROUP BY",
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Returns true if the query has an aggregate whose row for no input can change the result of the subquery around it.
+fn needs_row(rewriter: &mut Rewriter<'_>, select: &Select) -> Result<bool, EngineError> {
+    let outline = rewriter.outline;
+    let list = select.clause(Clause::Select).unwrap_or_default();
+    let open = select.scope.start.saturating_sub(1);
+    let having = select.clause(Clause::Having);
+    if having.is_none() && !rewriter.has_aggregate(list.clone(), false)? {
         return Ok(false);
     }
 
-    for index in outline.own_tokens(value) {
-        if rewriter.is_aggregate(index)? && !outline.is_keyword(outline.call_end(index), "over") {
-            return Ok(true);
-        }
+    let Some(parent) = query_at(outline, open) else {
+        return Ok(false);
+    };
+    let is_source = (sources(outline, parent).iter()).any(|source| source.span.contains(&open));
+    let is_tested = outline.is_keyword(open.wrapping_sub(1), "exists");
+    if having.is_some() && (is_source || is_tested) {
+        let result = result_of_no_rows(rewriter, select, "1")?;
+        return Ok(!matches!(result, Some(NoRows::Null)));
     }
-    Ok(false)
+
+    // A row of nulls is as good as none for a value that stays null.
+    let parent_list = parent.clause(Clause::Select).unwrap_or_default();
+    let mut tokens = outline
+        .own_tokens(list)
+        .chain(outline.own_tokens(parent_list));
+    let is_value = single_value(outline, parent.scope.start.saturating_sub(1)).is_some();
+    Ok(is_source && (!is_value || tokens.any(|index| absorbs_null(outline, index))))
 }
 
 enum NoRows {
@@ -169,16 +218,15 @@ enum NoRows {
     Value(String),
 }
 
-/// `None` if it depends on the outer row.
+/// The result if the query selects `list`; `None` if it depends on the outer row.
 fn result_of_no_rows(
     rewriter: &mut Rewriter<'_>,
     select: &Select,
-    value: Span,
+    list: &str,
 ) -> Result<Option<NoRows>, EngineError> {
     let outline = rewriter.outline;
     let from = select.clause(Clause::From).unwrap_or_default();
     let tables = rewriter.text(from.clone());
-    let list = rewriter.text(select.clause(Clause::Select).unwrap_or_default());
     let having = select.clause(Clause::Having);
     let having = having.map_or("1".to_owned(), |condition| rewriter.text(condition));
 
@@ -186,7 +234,7 @@ fn result_of_no_rows(
         let empty = format!("(SELECT {list} FROM {source} WHERE 0 HAVING {having})");
         let columns =
             format!("isNull({empty} AS _result), hex(toString(_result)), toTypeName(_result)");
-        rewriter.ask_without_rows(rewriter.query_at(value.start, &columns))
+        rewriter.ask_without_rows(rewriter.query_at(from.start, &columns))
     };
     let mut answer = ask(&tables)?;
     if answer.is_none() && has_only_grouped_queries(outline, &from) {

@@ -6,19 +6,26 @@ use super::outline::{Clause, Outline, Select};
 use crate::error::has_asof_join;
 use crate::settings::{
     CAST_KEEPS_NULL, CLICKHOUSE_DEFAULTS, MOVE_IF_INTO_AGGREGATE, NULL_FOR_EMPTY,
-    NULL_KEYS_OF_TOTALS, REPEATS_LAZILY, USE_SUBCOLUMNS,
+    NULL_KEYS_OF_TOTALS, REPEATS_LAZILY, USE_SUBCOLUMNS, WIDE_ROUNDED_TIMES,
 };
 use crate::statement::{Assignment, Statement};
 
 /// The settings that the statement gets besides its own.
 #[must_use]
-pub fn implied_settings(statement: &Statement<'_>, dropped: &Corrections) -> Vec<Assignment> {
+pub fn implied_settings(
+    statement: &Statement<'_>,
+    dropped: &Corrections,
+    has_distant_points: bool,
+) -> Vec<Assignment> {
     let mut implied = Vec::new();
     if statement.is_standard {
         let outline = Outline::new(statement.body);
         let is_dropped = |rule: Rule| dropped.iter().any(|correction| correction.rule == rule);
-        if may_aggregate_no_rows(&outline) && !is_dropped(Rule::NullForEmpty) {
+        if may_aggregate_no_rows(&outline) && allows_null_for_empty(&outline, dropped) {
             implied.push((NULL_FOR_EMPTY, "1"));
+        }
+        if has_distant_points {
+            implied.push((WIDE_ROUNDED_TIMES, "1"));
         }
         if is_dropped(Rule::NullKeysOfTotals) {
             implied.push((NULL_KEYS_OF_TOTALS, "0"));
@@ -62,7 +69,7 @@ pub(super) fn corrections(outline: &Outline<'_>) -> impl Iterator<Item = Correct
 }
 
 /// A group of a plain `GROUP BY` always has rows. There, [`NULL_FOR_EMPTY`] would only slow the aggregates down.
-fn may_aggregate_no_rows(outline: &Outline<'_>) -> bool {
+pub(super) fn may_aggregate_no_rows(outline: &Outline<'_>) -> bool {
     const KEYWORDS: [&str; 8] = [
         "over", "filter", "rollup", "cube", "grouping", "totals", "apply", "fill",
     ];
@@ -79,9 +86,19 @@ fn may_aggregate_no_rows(outline: &Outline<'_>) -> bool {
         !has_keys
             && tokens.any(|index| outline.is_operand(index) && outline.function(index).is_some())
     };
+    outline.all().any(selects_rows) || outline.selects.iter().any(has_one_group)
+}
+
+/// Returns false if [`NULL_FOR_EMPTY`] would cause an error. [`super::empty_groups`] then corrects each aggregate by itself.
+pub(super) fn allows_null_for_empty(outline: &Outline<'_>, dropped: &Corrections) -> bool {
     // ClickHouse cannot combine the setting with this combinator.
     let conflicts =
         |index: usize| (outline.function(index)).is_some_and(|name| name.contains("simplestate"));
-    (outline.all().any(selects_rows) || outline.selects.iter().any(has_one_group))
-        && !outline.all().any(conflicts)
+    let is_dropped = |correction: &Correction| {
+        matches!(
+            correction.rule,
+            Rule::NullForEmpty | Rule::NullableAggregate
+        )
+    };
+    !outline.all().any(conflicts) && !dropped.iter().any(is_dropped)
 }

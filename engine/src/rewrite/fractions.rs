@@ -1,12 +1,18 @@
-//! Literal intervals with a fraction, which ClickHouse cuts off.
+//! Intervals with a fraction, which ClickHouse cuts off.
 //!
-//! Each becomes a whole number of a smaller unit, or is refused. Whole and computed lengths stay as they are.
+//! A literal one becomes a whole number of a smaller unit, or is refused. A computed one fails where it has a fraction.
+
+use std::collections::BTreeMap;
 
 use sql_protocol::EngineError;
-use sql_syntax::{Token, TokenKind, quote_string};
+use sql_syntax::{TokenKind, quote_string, tokenize};
 
+use super::comparisons::is_clock;
 use super::interval::{Decimal, Interval, Unit};
+use super::operands::{product_after, product_before, value_ending_at};
 use super::outline::{Outline, Span};
+use super::times::{Times, is_interval};
+use super::types::{self, base_type};
 use super::{Rewriter, refusal};
 
 /// Functions that take a unit, a number and a time.
@@ -32,9 +38,12 @@ struct Length {
 pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
     let outline = rewriter.outline;
     for index in outline.all() {
-        let is_interval =
-            outline.is_keyword(index, "interval") && !outline.is_symbol(index.wrapping_sub(1), '.');
-        if is_interval
+        if starts_interval(outline, index) && has_unit_m(outline, index) {
+            return Err(refusal(
+                "the unit m of an interval would be read as months; write INTERVAL 30 MINUTE or INTERVAL 30 MONTH",
+            ));
+        }
+        if starts_interval(outline, index)
             && outline.is_kind(index + 1, TokenKind::String)
             && let Some(text) = convert_string(&outline.tokens[index + 1].value())?
         {
@@ -42,14 +51,12 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
             continue;
         }
 
-        let length = if is_interval {
-            after_keyword(outline, index)
-        } else {
-            in_call(outline, index)
+        let Some(length) = length_at(outline, index) else {
+            continue;
         };
-        if let Some(length) = length
-            && let Some(exact) = convert(&literal(outline, length.count.clone()), length.unit)?
-        {
+        let count = (rewriter.literal_text(length.count.clone()))
+            .unwrap_or_else(|| literal(outline, length.count.clone()));
+        if let Some(exact) = convert(&count, length.unit)? {
             let (before, after) = length.affixes;
             let unit = format!("{before}{}{after}", exact.unit.name);
             rewriter.edits.replace(length.unit_index, &unit);
@@ -57,6 +64,85 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
         }
     }
     Ok(())
+}
+
+/// The computed numbers of units that can have a fraction, by their first token, with whether they can be null.
+pub(super) fn computed_counts(
+    rewriter: &mut Rewriter<'_>,
+    times: &Times<'_>,
+) -> BTreeMap<usize, (Span, bool)> {
+    let outline = rewriter.outline;
+    let is_whole = |index: usize| {
+        let text = outline.tokens[index].text;
+        text.bytes()
+            .all(|byte| byte.is_ascii_digit() || b"()+-*".contains(&byte))
+    };
+    let of_interval = |index: usize| {
+        let count = length_at(outline, index)?.count;
+        let is_literal = rewriter.literal_text(count.clone()).is_some()
+            || Decimal::parse(&literal(outline, count.clone())).is_some();
+        (!is_literal).then_some(count)
+    };
+    let counts: Vec<_> = (outline.outside_apply().into_iter())
+        .filter_map(|index| of_interval(index).or_else(|| shift_of_time(rewriter, times, index)))
+        .filter(|count| !count.clone().all(is_whole))
+        .collect();
+
+    let found = types::of_values(rewriter, &counts, "Float|Decimal");
+    let with_fraction = |(count, data_type): (Span, Option<String>)| {
+        let data_type = data_type?;
+        let name = base_type(&data_type);
+        (name.starts_with("Float") || name.starts_with("Decimal"))
+            .then(|| (count.start, (count, name != data_type)))
+    };
+    counts
+        .into_iter()
+        .zip(found)
+        .filter_map(with_fraction)
+        .collect()
+}
+
+/// The number in `time + number`, whose operator is at `index`.
+fn shift_of_time(rewriter: &Rewriter<'_>, times: &Times<'_>, index: usize) -> Option<Span> {
+    let outline = rewriter.outline;
+    let is_operator = matches!(outline.tokens[index].text, "+" | "-")
+        && !outline.is_operand(index)
+        && !outline.is_symbol(index + 1, '>');
+    if !is_operator || is_interval(outline, index + 1) {
+        return None;
+    }
+
+    let is_time =
+        |span: Span| is_clock(outline, span.start) || times.is_time(span, &rewriter.edits);
+    let time = product_before(outline, index);
+    let number = product_after(outline, index + 1);
+    // In `a - time + 0.5`, the number is added to a difference.
+    let is_first = !outline.is_symbol(time.start.wrapping_sub(1), '-');
+    let is_single = value_ending_at(outline, index - 1) == time;
+    (is_first && is_single && is_time(time) && !is_time(number.clone())).then_some(number)
+}
+
+fn starts_interval(outline: &Outline<'_>, index: usize) -> bool {
+    outline.is_keyword(index, "interval") && !outline.is_symbol(index.wrapping_sub(1), '.')
+}
+
+fn length_at(outline: &Outline<'_>, index: usize) -> Option<Length> {
+    if starts_interval(outline, index) {
+        after_keyword(outline, index)
+    } else {
+        in_call(outline, index)
+    }
+}
+
+/// Returns true for `INTERVAL '30 m'` and `INTERVAL 30 m`, which mean minutes everywhere else.
+fn has_unit_m(outline: &Outline<'_>, index: usize) -> bool {
+    if outline.is_kind(index + 1, TokenKind::String) {
+        let text = outline.tokens[index + 1].value();
+        if text.contains(char::is_alphabetic) {
+            return tokenize(&text).any(|token| token.is_keyword("m"));
+        }
+    }
+    after_keyword(outline, index).is_some_and(|length| outline.is_keyword(length.unit_index, "m"))
 }
 
 /// The length in a smaller unit, if `count` is a number with a fraction.
@@ -97,15 +183,20 @@ fn convert_string(text: &str) -> Result<Option<String>, EngineError> {
 
 /// Reads `INTERVAL 1.5 HOUR`, whose keyword is at `index`.
 fn after_keyword(outline: &Outline<'_>, index: usize) -> Option<Length> {
-    let is_in_literal = |token: &Token<'_>| {
-        token.kind == TokenKind::String
-            || (token.text).starts_with(|c: char| c.is_ascii_digit() || "()+-.".contains(c))
-    };
-    let unit_index = (index + 1..outline.tokens.len())
-        .find(|&following| !is_in_literal(&outline.tokens[following]))?;
+    // A column can be called `interval`.
+    let is_column = outline.is_any_keyword(index + 1, &["as", "from", "and", "or"])
+        || ",)*/=<>".chars().any(|c| outline.is_symbol(index + 1, c));
+    if is_column {
+        return None;
+    }
+
+    let mut unit_index = product_after(outline, index + 1).end;
+    while outline.is_symbol(unit_index, '+') || outline.is_symbol(unit_index, '-') {
+        unit_index = product_after(outline, unit_index + 1).end;
+    }
     Some(Length {
         count: index + 1..unit_index,
-        unit: Unit::from_keyword(outline.tokens[unit_index].text)?,
+        unit: Unit::from_keyword(outline.tokens.get(unit_index)?.text)?,
         unit_index,
         affixes: ("", ""),
     })

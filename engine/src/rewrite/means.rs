@@ -1,7 +1,4 @@
 //! Makes `avg` add integers in 128 bits. ClickHouse adds them in 64, and the sum wraps around.
-//!
-//! This runs after planning, and only if the plan may have such a mean, so that other statements are spared its
-//! questions. It changes neither the columns nor the rows that a statement needs.
 
 use std::collections::BTreeMap;
 
@@ -22,19 +19,16 @@ const COMBINATORS: [&str; 8] = [
 ];
 
 /// Returns the text to run in place of `body`, if it has a mean.
-#[must_use]
-pub fn widen_means(body: &str, analyzer: &dyn Analyzer) -> Option<String> {
+pub(super) fn widen_means(body: &str, analyzer: &dyn Analyzer) -> Option<String> {
     let outline = &Outline::new(body);
     let mut rewriter = Rewriter::new(outline, analyzer, BTreeMap::new());
     let is_mean = |&index: &usize| outline.function(index).is_some_and(|name| is_avg(&name));
     let has_window = outline.all().any(|index| outline.is_keyword(index, "over"));
     for index in outline.all().filter(is_mean) {
-        let Some(mut value) = outline.arguments(index).into_iter().next() else {
+        let Some(value) = outline.arguments(index).into_iter().next() else {
             continue;
         };
-        if value.len() > 1 && outline.is_any_keyword(value.start, &["distinct", "all"]) {
-            value.start += 1;
-        }
+        let value = outline.without_quantifier(value);
         if outline.column(value.clone()).is_some() && !has_window {
             let wide_type = wide_type(&Edits::default().apply(outline, value.clone()));
             (rewriter.edits).wrap(value, "CAST(", &format!(", {wide_type})"));

@@ -1,12 +1,14 @@
-//! An integer beside a float becomes a float.
+//! An integer beside a float becomes a float, and a `UInt64` beside a signed integer becomes an `Int64`.
 //!
-//! ClickHouse finds no common type for a float and an integer of 64 bits. It then makes a `Variant`, whose nulls are
+//! ClickHouse finds no common type for these. It then makes a `Variant`, whose nulls are
 //! counted and whose values equal none of the other type, or refuses the statement. Later versions have the setting
 //! `allow_lossy_numeric_supertype`, which can replace [`convert_operands`] except for joins.
 
+use std::collections::BTreeSet;
+
+use sql_protocol::EngineError;
 use sql_syntax::{TokenKind, quote_identifier};
 
-use super::Rewriter;
 use super::corrections::Rule;
 use super::edits::Edits;
 use super::names::is_matcher;
@@ -15,6 +17,7 @@ use super::outline::{Clause, Outline, Select, Span};
 use super::set_operations::{bare_select, distinct_names, operations};
 use super::sources::sources;
 use super::types::{self, Probe, base_type};
+use super::{Rewriter, integers};
 use crate::settings::MAKES_VARIANTS;
 use crate::statement::Statement;
 
@@ -26,20 +29,86 @@ const WIDE_INTEGERS: [&str; 8] = [
 /// ClickHouse gives a literal with fewer digits a type that fits into a float.
 const WIDE_LITERAL_DIGITS: usize = 10;
 
-pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, statement: &Statement<'_>) {
-    // A user who sets this, or reads a member as in `value.Int64`, has chosen what such values become.
-    let outline = rewriter.outline;
+/// What a number becomes beside the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Conversion {
+    ToFloat,
+    /// This fails for a value above 2^63. `Int128` would hold it, but few clients can read that type.
+    ToSigned {
+        is_nullable: bool,
+    },
+}
+
+impl Conversion {
+    fn apply(self, value: &str) -> String {
+        match self {
+            Self::ToFloat => format!("toFloat64({value})"),
+            Self::ToSigned { is_nullable } => {
+                let (before, after) = integers::conversion(value, is_nullable);
+                format!("{before}{value}{after}")
+            }
+        }
+    }
+}
+
+/// The positions of the values to convert.
+type Conversions = Vec<(usize, Conversion)>;
+
+pub(super) fn rewrite(
+    rewriter: &mut Rewriter<'_>,
+    statement: &Statement<'_>,
+) -> Result<(), EngineError> {
+    if chooses_mixed_type(rewriter.outline, statement) {
+        return Ok(());
+    }
+
+    // The types of expressions and those of columns depend on each other.
+    while convert_operands(rewriter)? || convert_columns(rewriter) {}
+    Ok(())
+}
+
+/// A user who sets [`MAKES_VARIANTS`], or reads a member as in `value.Int64`, has chosen what such values become.
+fn chooses_mixed_type(outline: &Outline<'_>, statement: &Statement<'_>) -> bool {
     let reads_member = outline.all().any(|index| {
         outline.is_symbol(index, '.')
             && (outline.name(index + 1))
                 .is_some_and(|name| name == "Float64" || WIDE_INTEGERS.contains(&&*name))
     });
-    if reads_member || (statement.setting_names()).any(|name| name == MAKES_VARIANTS) {
-        return;
+    reads_member || (statement.setting_names()).any(|name| name == MAKES_VARIANTS)
+}
+
+/// Returns true if the statement's variants are the user's own choice.
+pub(super) fn asks_for_variants(statement: &Statement<'_>) -> bool {
+    let outline = Outline::new(statement.body);
+    chooses_mixed_type(&outline, statement)
+        || (outline.tokens.iter()).any(|token| token.text.contains("Variant"))
+}
+
+fn conversions<'a>(types: impl Iterator<Item = &'a str> + Clone) -> Conversions {
+    let floats = integers_beside_float(types.clone());
+    if floats.is_empty() {
+        return unsigned_beside_signed(types);
+    }
+    (floats.into_iter().map(|it| (it, Conversion::ToFloat))).collect()
+}
+
+fn unsigned_beside_signed<'a>(types: impl Iterator<Item = &'a str> + Clone) -> Conversions {
+    const SIGNED: [&str; 4] = ["Int8", "Int16", "Int32", "Int64"];
+    const OTHERS: [&str; 6] = ["UInt8", "UInt16", "UInt32", "UInt64", "Bool", "Nothing"];
+    let mut names = types.clone().map(base_type);
+    let are_integers = (names.clone()).all(|name| SIGNED.contains(&name) || OTHERS.contains(&name));
+    if !are_integers || !names.any(|name| SIGNED.contains(&name)) {
+        return Vec::new();
     }
 
-    // The types of expressions and those of columns depend on each other.
-    while convert_operands(rewriter) || convert_columns(rewriter) {}
+    let unsigned = types
+        .enumerate()
+        .filter(|(_, name)| base_type(name) == "UInt64");
+    let convert = |(position, name): (usize, &str)| {
+        let is_nullable = name.contains("Nullable");
+        (position, Conversion::ToSigned { is_nullable })
+    };
+    unsigned.map(convert).collect()
 }
 
 /// The positions of the integers that must become floats. Decimals count too, since their own quotients are floats.
@@ -72,7 +141,7 @@ fn integers_beside_float<'a>(types: impl Iterator<Item = &'a str>) -> Vec<usize>
 }
 
 /// Returns true if there was one to convert.
-fn convert_operands(rewriter: &mut Rewriter<'_>) -> bool {
+fn convert_operands(rewriter: &mut Rewriter<'_>) -> Result<bool, EngineError> {
     let outline = rewriter.outline;
     let mut expressions = outline.outside_apply();
     expressions.retain(|&index| may_be_mixed(outline, &operands(outline, index)));
@@ -91,7 +160,9 @@ fn convert_operands(rewriter: &mut Rewriter<'_>) -> bool {
 
     let wanted = "Float.*(Decimal|Int(32|64|128|256))|(Decimal|Int(32|64|128|256)).*Float";
     let corrections_before = rewriter.made.len();
+    let mut seen = BTreeSet::new();
     types::inspect_numbers(rewriter, &probes, wanted, |rewriter, number, types| {
+        seen.extend(types.iter().map(|name| base_type(name).to_owned()));
         for position in integers_beside_float(types.iter().map(String::as_str)) {
             let value = probes[number][position].clone();
             if rewriter.corrects(Rule::MixedNumbers, value.clone()) {
@@ -99,7 +170,28 @@ fn convert_operands(rewriter: &mut Rewriter<'_>) -> bool {
             }
         }
     });
-    rewriter.made.len() > corrections_before
+
+    let has_signed = seen.iter().any(|name| name.starts_with("Int"));
+    if rewriter.made.len() == corrections_before && has_signed && seen.contains("UInt64") {
+        convert_unsigned(rewriter, &probes)?;
+    }
+    Ok(rewriter.made.len() > corrections_before)
+}
+
+/// This asks again, because [`types::inspect_numbers`] does not tell the sign of a nested value.
+fn convert_unsigned(rewriter: &mut Rewriter<'_>, probes: &[Probe]) -> Result<(), EngineError> {
+    let mut result = Ok(());
+    let wanted = r"\bInt.*UInt64|UInt64.*\bInt";
+    types::inspect(rewriter, probes, wanted, |rewriter, number, types| {
+        for (position, conversion) in unsigned_beside_signed(types.iter().map(String::as_str)) {
+            let value = probes[number][position].clone();
+            if result.is_ok() && rewriter.corrects(Rule::MixedNumbers, value.clone()) {
+                let is_nullable = conversion == Conversion::ToSigned { is_nullable: true };
+                result = integers::convert(rewriter, value, is_nullable);
+            }
+        }
+    });
+    result
 }
 
 /// Returns true if the statement is valid without a `Variant`. This does not check the keys in `ON`.
@@ -214,6 +306,13 @@ fn convert_columns(rewriter: &mut Rewriter<'_>) -> bool {
 /// Each side with such integers becomes a subquery, so that its own clauses still see them as integers.
 fn convert_sides(rewriter: &mut Rewriter<'_>, sides: &[Span]) -> Option<()> {
     let outline = rewriter.outline;
+    // Integers that nothing compares need no common type, and so may be of any size.
+    let is_only_listed = sides[0].start == 0
+        && sides.last()?.end == outline.tokens.len()
+        && (sides[1..].iter()).all(|side| {
+            outline.is_keyword(side.start - 2, "union") && outline.is_keyword(side.start - 1, "all")
+        });
+
     // The other sides can use the names in the `WITH` of the first.
     let without_with = |side: &Span| {
         let definitions = bare_select(outline, side).and_then(|select| select.clause(Clause::With));
@@ -224,11 +323,13 @@ fn convert_sides(rewriter: &mut Rewriter<'_>, sides: &[Span]) -> Option<()> {
         .map(|side| types::query_columns(rewriter, &rewriter.edits, side.clone()))
         .collect::<Option<Vec<_>>>()?;
 
-    let mut integers = vec![Vec::new(); sides.len()];
+    let mut integers = vec![Conversions::new(); sides.len()];
     for position in 0..columns.iter().map(Vec::len).min()? {
         let types = columns.iter().map(|side| side[position].1.as_str());
-        for side in integers_beside_float(types) {
-            integers[side].push(position);
+        for (side, conversion) in conversions(types) {
+            if conversion == Conversion::ToFloat || !is_only_listed {
+                integers[side].push((position, conversion));
+            }
         }
     }
 
@@ -280,22 +381,21 @@ fn original_names(
     names
 }
 
-fn convert_side(rewriter: &mut Rewriter<'_>, side: Span, names: &[String], integers: &[usize]) {
+fn convert_side(rewriter: &mut Rewriter<'_>, side: Span, names: &[String], integers: &Conversions) {
     if integers.is_empty() || !rewriter.corrects(Rule::MixedNumbers, side.clone()) {
         return;
     }
 
     let distinct = distinct_names(names);
-    let floats = integers
-        .iter()
-        .filter_map(|&position| distinct.get(position));
-    let before = format!("{} (", select_floats(floats, "_side."));
+    let columns = (integers.iter())
+        .filter_map(|&(position, conversion)| Some((distinct.get(position)?.clone(), conversion)));
+    let before = format!("{} (", select_converted(columns, "_side."));
     let after = format!(") AS _side({})", distinct.join(", "));
     rewriter.edits.wrap(side.clone(), &before, &after);
 
     // Columns of one name have equal values, unless one of them is converted. Repeating the first keeps that name.
     let repeated: Vec<_> = names.iter().map(|name| quote_identifier(name)).collect();
-    let is_unique = |&position: &usize| {
+    let is_unique = |&(position, _): &(usize, Conversion)| {
         names
             .iter()
             .filter(|name| Some(*name) == names.get(position))
@@ -332,23 +432,29 @@ fn convert_using(rewriter: &mut Rewriter<'_>, select: &Select) {
             let column = columns.iter().find(|(name, _)| *name == key);
             column.map_or("Nothing", |(_, data_type)| data_type.as_str())
         });
-        for source in integers_beside_float(types) {
-            integers[source].push(quote_identifier(&key));
+        for (source, conversion) in conversions(types) {
+            integers[source].push((quote_identifier(&key), conversion));
         }
     }
 
     for (source, integers) in sources.into_iter().zip(integers) {
         if !integers.is_empty() && rewriter.corrects(Rule::MixedNumbers, source.span.clone()) {
-            let before = format!("({} ", select_floats(integers.iter(), ""));
+            let before = format!("({} ", select_converted(integers.into_iter(), ""));
             source.enclose(rewriter, select, &before);
         }
     }
 }
 
 /// The beginning of a query that converts these columns, up to `FROM`.
-fn select_floats<'a>(names: impl Iterator<Item = &'a String>, qualifier: &str) -> String {
-    let conversions: Vec<_> = names
-        .map(|name| format!("toFloat64({qualifier}{name}) AS {name}"))
+fn select_converted(
+    columns: impl Iterator<Item = (String, Conversion)>,
+    qualifier: &str,
+) -> String {
+    let conversions: Vec<_> = columns
+        .map(|(name, conversion)| {
+            let value = conversion.apply(&format!("{qualifier}{name}"));
+            format!("{value} AS {name}")
+        })
         .collect();
     format!("SELECT * REPLACE ({}) FROM", conversions.join(", "))
 }

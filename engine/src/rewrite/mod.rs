@@ -1,23 +1,31 @@
 //! Rewrites a statement where ClickHouse would surprise a user of standard SQL, or refuse an ordinary form.
 //!
 //! The rules work on tokens, and run only on text that ClickHouse has parsed, so syntax errors keep their positions.
-//! What a rule does not recognize stays as it is. What tokens cannot tell, such as a type, is asked of ClickHouse.
+//! What tokens and the node's tables cannot tell, such as the type of an expression, is asked of ClickHouse. What a rule does
+//! not recognize stays as it is, and `check` refuses it if it would give a wrong value. `planned` has the rules that need
+//! the statement's plan.
 
+mod aliases;
 mod asof_keys;
 mod buckets;
 mod casts;
+mod check;
+mod columns;
 mod comparisons;
 mod copies;
 mod corrections;
 mod correlated;
 mod date_line;
+mod dates;
 mod decimals;
 mod defaults;
 mod edits;
+mod empty_groups;
 mod epochs;
 mod fill;
 mod fractions;
 mod grid;
+mod integers;
 mod interval;
 mod key_search;
 mod means;
@@ -27,35 +35,42 @@ mod nullable_casts;
 mod nulls;
 mod operands;
 mod origins;
+mod outer_nulls;
 mod outline;
 mod partials;
+mod planned;
+mod quantiles;
 mod repeats;
 mod set_operations;
 mod sources;
 mod statistics;
 mod strings;
-mod time_alias;
+mod sums;
+mod tags;
 mod time_literals;
 mod times;
 mod timestamps;
 mod types;
 mod units;
 mod windows;
+mod zeros;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sql_protocol::EngineError;
+use sql_protocol::{EngineError, Table};
 use sql_syntax::TokenKind;
 
 pub use self::asof_keys::{AsofRemedy, asof_remedies};
 pub use self::copies::{TableCopy, name_copies};
 use self::corrections::{Correction, Rule};
 pub use self::corrections::{Corrections, faulty_corrections};
+pub use self::dates::may_narrow_times;
 pub use self::defaults::implied_settings;
 use self::edits::Edits;
-pub use self::means::widen_means;
 use self::outline::{Clause, Outline, Select, Span};
 pub use self::partials::merge_partials;
+pub use self::planned::correct_planned;
+pub use self::quantiles::has_exact_quantile;
 pub use self::set_operations::{enclose_set_operations, explain_enclosed_error};
 pub use self::timestamps::cast_to_timestamps;
 use crate::error::{code, engine_error};
@@ -73,7 +88,7 @@ pub trait Analyzer {
     /// or reads a table.
     fn answer(&self, sql: &str) -> Option<String>;
 
-    /// As [`Self::answer`], but the query may read tables, which are empty.
+    /// As [`Self::answer`], but the query may read tables. They are empty, unless it fails for that reason.
     ///
     /// # Errors
     /// When the query fails.
@@ -83,6 +98,9 @@ pub trait Analyzer {
     fn answer_without_rows(&self, sql: &str) -> Option<String> {
         self.analyze(sql).ok()
     }
+
+    /// The node's table of that name. Without a database, it is in the current one.
+    fn table(&self, database: Option<&str>, name: &str) -> Option<&Table>;
 
     /// The names of the aggregate functions, in lower case.
     ///
@@ -98,6 +116,8 @@ pub struct Circumstances<'a> {
     pub now: i64,
     /// The corrections to leave out.
     pub dropped: &'a Corrections,
+    /// Whether it may read a point from before 1970 or after 2105.
+    pub has_distant_points: bool,
     /// Whether the text will only be planned, and so needs just the right types.
     pub is_rehearsal: bool,
 }
@@ -132,21 +152,31 @@ pub fn rewrite(
     }
     casts::rewrite(&mut rewriter);
     time_literals::read_in_zones(&mut rewriter);
+    let has_wide_dates = dates::rewrite(&mut rewriter, &times, circumstances.has_distant_points);
     date_line::check(&rewriter, statement)?;
     statistics::rewrite(&mut rewriter);
     repair(&mut rewriter, statement, &times, circumstances.now)?;
     epochs::rewrite(&mut rewriter, &times)?;
+    if has_wide_dates {
+        dates::subtract_wide_dates(&mut rewriter);
+    }
 
     // Each of these makes floats that the next must see.
     let roundings = decimals::rewrite(&mut rewriter);
-    mixed_numbers::rewrite(&mut rewriter, statement);
+    mixed_numbers::rewrite(&mut rewriter, statement)?;
     decimals::round_floats(&mut rewriter, &roundings);
     set_operations::tell_columns_apart(&mut rewriter);
 
     // These rules ask about the whole statement, so it must be valid by now.
+    tags::rewrite(&mut rewriter);
+    quantiles::rewrite(&mut rewriter);
+    empty_groups::rewrite(&mut rewriter, statement);
+    units::add_seconds_to_texts(&mut rewriter);
+    let counts = fractions::computed_counts(&mut rewriter, &times);
     let tested_casts = nullable_casts::find(&mut rewriter, statement, circumstances.is_rehearsal);
     let string_calls = strings::calls_on_strings(&mut rewriter);
     let query = rewriter.query(&rewriter.edits);
+    correlated::refuse_lost_rows(&mut rewriter)?;
     repeats::rewrite(&mut rewriter, &query)?;
 
     // These rules copy expressions with their edits, so they come last, and take inner expressions first.
@@ -160,11 +190,17 @@ pub fn rewrite(
         nulls::quantify_comparison(&mut rewriter, index);
         windows::keep_null_keys_apart(&mut rewriter, index)?;
         correlated::supply_result_of_no_rows(&mut rewriter, &query, index)?;
+        outer_nulls::guard(&mut rewriter, index)?;
         for cast in tested_casts.get(&index).into_iter().flatten() {
             nullable_casts::test_for_null(&mut rewriter, cast)?;
         }
+        if let Some((count, is_nullable)) = counts.get(&index) {
+            // A cast of a decimal would cut off the fraction.
+            rewriter.edits.wrap(count.clone(), "toFloat64(", ")");
+            integers::convert(&mut rewriter, count.clone(), *is_nullable)?;
+        }
     }
-    units::check(&mut rewriter)?;
+    check::refuse_faults(&mut rewriter)?;
 
     if !rewriter.edits.is_empty() && !circumstances.is_rehearsal {
         // The repairs alone give names to the columns if ClickHouse refuses the original. Their answers are known by now.
@@ -195,7 +231,7 @@ fn repair(
     // A user who sets this has chosen how aliases resolve.
     if !(statement.setting_names()).any(|name| name == "prefer_column_name_to_alias") {
         for select in &outline.selects {
-            time_alias::rewrite(rewriter, select)?;
+            aliases::rewrite(rewriter, select)?;
         }
     }
 
@@ -383,6 +419,18 @@ impl<'a> Rewriter<'a> {
             COMBINATORS.iter().find_map(|end| stem.strip_suffix(*end))
         });
         Ok(stems.any(|stem| functions.contains(stem)))
+    }
+
+    fn has_aggregate(&self, span: Span, counts_windows: bool) -> Result<bool, EngineError> {
+        let outline = self.outline;
+        for index in outline.own_tokens(span) {
+            if self.is_aggregate(index)?
+                && (counts_windows || !outline.is_keyword(outline.call_end(index), "over"))
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// A view does not support `PREWHERE`. It filters before a join, which makes a difference only in the joins that

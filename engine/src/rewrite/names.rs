@@ -4,6 +4,7 @@
 use sql_syntax::{TokenKind, quote_identifier};
 
 use super::Rewriter;
+use super::aliases::matcher;
 use super::edits::Edits;
 use super::outline::{Clause, Outline, Span};
 
@@ -15,10 +16,13 @@ pub(super) fn keep(rewriter: &mut Rewriter<'_>, repairs: Option<&Edits>) {
         .filter(|item| item.alias.is_none() && rewriter.edits.touches(item.expression.clone()))
         .map(|item| item.expression)
         .filter(|span| !is_matcher(outline, span.clone()))
+        // A matcher has replaced such a name, and keeps it.
+        .filter(|span| !is_matcher_of_name(rewriter, span.clone()))
         .collect();
     // A marker would hide a column from an outer query that uses its name.
     renamed.retain(|span| {
-        let Some(name) = quoted_name(outline, span.clone()) else {
+        let quoted = quoted_name(outline, span.clone()).map(str::to_owned);
+        let Some(name) = quoted.or_else(|| plain_name(rewriter, span.clone())) else {
             return true;
         };
         (rewriter.edits).wrap(span.clone(), "", &format!(" AS {name}"));
@@ -68,6 +72,11 @@ pub(super) fn is_matcher(outline: &Outline<'_>, span: Span) -> bool {
     outline.call(span.start).as_deref() == Some("columns") || outline.level(span).any(is_star)
 }
 
+fn is_matcher_of_name(rewriter: &Rewriter<'_>, span: Span) -> bool {
+    let name = rewriter.outline.column(span.clone());
+    name.is_some_and(|name| rewriter.text(span).trim() == matcher(&name))
+}
+
 /// A name in the statement that spells the expression, such as `"avg(n)"`, with its quotes.
 fn quoted_name<'a>(outline: &Outline<'a>, span: Span) -> Option<&'a str> {
     let expression: String = outline.tokens[span.clone()]
@@ -84,6 +93,24 @@ fn quoted_name<'a>(outline: &Outline<'a>, span: Span) -> Option<&'a str> {
     }
     let reference = outline.all().find(is_reference);
     reference.map(|index| outline.tokens[index].text)
+}
+
+/// The name in quotes of an aggregate such as `sum(bytes)`. ClickHouse keeps its spelling, and so need not be asked.
+fn plain_name(rewriter: &Rewriter<'_>, span: Span) -> Option<String> {
+    let outline = rewriter.outline;
+    let [function, _, column, _] = &outline.tokens[span.clone()] else {
+        return None;
+    };
+
+    let is_plain = matches!(
+        outline.call(span.start)?.as_str(),
+        "sum" | "count" | "median"
+    ) && function.kind == TokenKind::Word
+        && column.kind == TokenKind::Word
+        && rewriter
+            .column_type(span.start + 2..span.start + 3)
+            .is_some();
+    is_plain.then(|| quote_identifier(&format!("{}({})", function.text, column.text)))
 }
 
 fn column_names(rewriter: &Rewriter<'_>, edits: &Edits) -> Option<Vec<String>> {

@@ -143,6 +143,15 @@ pub(super) fn product_before(outline: &Outline<'_>, index: usize) -> Span {
     }
 }
 
+/// The product or quotient that begins at `start`.
+pub(super) fn product_after(outline: &Outline<'_>, start: usize) -> Span {
+    let mut end = value_starting_at(outline, start).end;
+    while "*/%".chars().any(|c| outline.is_symbol(end, c)) {
+        end = value_starting_at(outline, end + 1).end;
+    }
+    start..end
+}
+
 /// The token after the type that begins at `start`.
 pub(super) fn type_end(outline: &Outline<'_>, start: usize) -> usize {
     let mut end = start + 1;

@@ -57,7 +57,7 @@ pub(super) fn depends_on(outline: &Outline<'_>, expression: Span, tokens: &[usiz
 }
 
 /// The names in an expression, with their qualifiers.
-fn names_in(outline: &Outline<'_>, span: Span) -> Vec<Span> {
+pub(super) fn names_in(outline: &Outline<'_>, span: Span) -> Vec<Span> {
     span.filter(|&index| {
         outline.is_operand(index) && !outline.is_symbol(index.wrapping_sub(1), '.')
     })
@@ -72,7 +72,7 @@ fn names_in(outline: &Outline<'_>, span: Span) -> Vec<Span> {
 }
 
 /// There are several if the name is that of a column of a set operation, and none for a column of a table.
-fn definitions(outline: &Outline<'_>, reference: Span, name: &str) -> Vec<Span> {
+pub(super) fn definitions(outline: &Outline<'_>, reference: Span, name: &str) -> Vec<Span> {
     let qualifier = (reference.len() > 1)
         .then(|| outline.name(reference.end - 3))
         .flatten();

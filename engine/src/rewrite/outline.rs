@@ -214,6 +214,23 @@ impl<'a> Outline<'a> {
         end
     }
 
+    /// The call of an aggregate whose name is at `index`, with its window.
+    pub fn aggregate_span(&self, index: usize) -> Span {
+        let end = self.call_end(index);
+        if self.is_keyword(end, "over") {
+            index..self.partner(end + 1) + 1
+        } else {
+            index..end
+        }
+    }
+
+    /// The argument of an aggregate without its `DISTINCT` or `ALL`.
+    pub fn without_quantifier(&self, argument: Span) -> Span {
+        let has_one =
+            argument.len() > 1 && self.is_any_keyword(argument.start, &["distinct", "all"]);
+        argument.start + usize::from(has_one)..argument.end
+    }
+
     /// Returns true if the token is a bracket around a query.
     pub fn starts_subquery(&self, index: usize) -> bool {
         let mut inside = (index..self.tokens.len()).skip_while(|&i| self.is_symbol(i, '('));

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use sql_protocol::Table;
 use sql_syntax::{TokenKind, quote_identifier};
 
+use super::aliases::matcher;
 use super::edits::Edits;
 use super::outline::{Clause, Outline, Select, Span};
 use crate::pushdown::{Call, PartialTable, ScanPlan, Tables};
@@ -172,13 +173,19 @@ fn read_call(
     }
     let arguments = index + 2..end - 1;
     let (column, argument) = match outline.tokens.get(arguments.clone())? {
-        [] => (None, "".into()),
-        [token] if token.is_symbol('*') => (None, "".into()),
-        [token] if token.text == "1" => (None, "1".into()),
+        [] => (None, ""),
+        [token] if token.is_symbol('*') => (None, ""),
+        [token] if token.text == "1" => (None, "1"),
         _ => {
-            let name = (outline.column(arguments)).filter(|name| !defined.contains(&**name))?;
-            let position = (table.columns.iter()).position(|column| column.name == name)?;
-            (Some(position as u32), name)
+            let position = match outline.column(arguments.clone()) {
+                Some(name) if defined.contains(&*name) => None,
+                Some(name) => (table.columns.iter()).position(|column| column.name == name),
+                None => {
+                    let text = Edits::default().apply(outline, arguments);
+                    (table.columns.iter()).position(|column| matcher(&column.name) == text)
+                }
+            }?;
+            (Some(position as u32), table.columns[position].name.as_str())
         }
     };
     Some(WrittenCall {

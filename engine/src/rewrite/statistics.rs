@@ -20,30 +20,31 @@ const FUNCTIONS: [(&[&str], &str); 7] = [
 /// The combinators whose result is still one number.
 const COMBINATORS: [&str; 4] = ["If", "Distinct", "OrNull", "Array"];
 
+/// The name of an aggregate function without its [`COMBINATORS`], and those.
+pub(super) fn split_combinators(name: &str) -> (&str, &str) {
+    let mut stem = name;
+    while let Some(shorter) = COMBINATORS.iter().find_map(|end| stem.strip_suffix(end)) {
+        stem = shorter;
+    }
+    name.split_at(stem.len())
+}
+
 pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) {
     let outline = rewriter.outline;
     let tokens = outline.outside_apply().into_iter();
     for index in tokens.filter(|&index| outline.call(index).is_some()) {
         let name = outline.tokens[index].value();
-        let mut stem = &*name;
-        while let Some(shorter) = COMBINATORS.iter().find_map(|end| stem.strip_suffix(end)) {
-            stem = shorter;
-        }
-
+        let (stem, combinators) = split_combinators(&name);
         let lowercase = stem.to_ascii_lowercase();
         let function = (FUNCTIONS.iter()).find(|(names, _)| names.contains(&lowercase.as_str()));
         let Some((_, stable)) = function else {
             continue;
         };
-        let mut end = outline.call_end(index);
-        if outline.is_keyword(end, "over") {
-            end = outline.partner(end + 1) + 1;
-        }
+        let end = outline.aggregate_span(index).end;
         if !rewriter.corrects(Rule::StableStatistic, index..end) {
             continue;
         }
 
-        let combinators = &name[stem.len()..];
         (rewriter.edits).replace(index, &format!("{stable}{combinators}"));
 
         if !rewriter.corrects(Rule::NullableStatistic, index..end) {

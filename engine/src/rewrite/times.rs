@@ -61,7 +61,7 @@ impl<'a> Times<'a> {
         times
     }
 
-    /// A `time` that `edits` has replaced is the column, whatever an alias of that name is.
+    /// A name that `edits` has replaced is the column, whatever an alias of that name is.
     pub fn is_time(&self, span: Span, edits: &Edits) -> bool {
         let outline = self.outline;
         let mut span = outline.without_brackets(span);
@@ -78,8 +78,10 @@ impl<'a> Times<'a> {
             return self.is_time(value, edits);
         }
         if let Some(name) = outline.column(span.clone()) {
-            let is_column = name == "time" && (span.len() > 1 || edits.is_replaced(span.start));
-            return is_column || (self.aliases.get(&*name).copied()).unwrap_or(name == "time");
+            if edits.is_replaced(span.start) || (name == "time" && span.len() > 1) {
+                return name == "time";
+            }
+            return (self.aliases.get(&*name).copied()).unwrap_or(name == "time");
         }
         let Some(function) = outline.function(span.start) else {
             return false;

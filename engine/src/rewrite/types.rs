@@ -8,11 +8,14 @@ pub(super) mod tree;
 
 use std::collections::BTreeMap;
 
+use sql_protocol::ColumnType;
 use sql_syntax::quote_string;
 
 use super::edits::Edits;
+use super::names::is_matcher;
 use super::outline::Span;
 use super::{Analyzer, COPIED_BYTES_MAX, QUESTIONS_MAX, Rewriter};
+use crate::schema::sql_type;
 
 /// Begins the report of a probe, which goes on with its number, `_`, and its types in hexadecimal.
 const REPORT: &str = "NoSuchType_";
@@ -65,6 +68,30 @@ pub(super) fn inspect(
         reads_tree = false;
     }
     pending.into_keys().collect()
+}
+
+/// The type of each value, without `LowCardinality`. It may be `None` where [`inspect`] reports nothing. ClickHouse is not
+/// asked about the plain columns of a table.
+pub(super) fn of_values(
+    rewriter: &mut Rewriter<'_>,
+    values: &[Span],
+    wanted: &str,
+) -> Vec<Option<String>> {
+    let known = |value: &Span| match rewriter.column_type(value.clone())? {
+        ColumnType::Tag => Some("String".to_owned()),
+        other => Some(sql_type(other).to_owned()),
+    };
+    let mut found: Vec<_> = values.iter().map(known).collect();
+
+    let outline = rewriter.outline;
+    let open: Vec<_> = (0..values.len())
+        .filter(|&it| found[it].is_none() && !is_matcher(outline, values[it].clone()))
+        .collect();
+    let probes: Vec<_> = open.iter().map(|&it| vec![values[it].clone()]).collect();
+    inspect(rewriter, &probes, wanted, |_, number, types| {
+        found[open[number]] = types.first().cloned();
+    });
+    found
 }
 
 /// As [`inspect`], but may report `Int32` for any integer of 32 bits or more.

@@ -1,11 +1,10 @@
 //! Comparisons in which ClickHouse would drop or mistake a unit.
 //!
 //! It compares a number with the bare count of an interval, and reads `'08:00'` as minutes and seconds. The usual forms
-//! are corrected by their tokens. The others show only in the types of the analyzed query, and are refused.
+//! are corrected by their tokens. The others show only in the types of the analyzed query, and [are refused](super::check).
 
 use std::collections::BTreeSet;
 
-use sql_protocol::EngineError;
 use sql_syntax::quote_string;
 
 use super::casts::Cast;
@@ -13,17 +12,7 @@ use super::comparisons::{comparisons_at, is_clock};
 use super::operands::{operand_before, operator_at};
 use super::outline::{Outline, Span};
 use super::times::{Times, is_interval};
-use super::types::tree::{element_type, first_arguments};
-use super::{Rewriter, refusal};
-
-#[rustfmt::skip]
-const COMPARISONS: [&str; 10] = [
-    "equals", "notEquals", "less", "lessOrEquals", "greater", "greaterOrEquals", "in", "notIn", "isDistinctFrom",
-    "isNotDistinctFrom",
-];
-
-/// What `extract(epoch …)` becomes unless its value is known to be an interval.
-const EPOCHS: [&str; 2] = ["toUnixTimestamp", "toDateTime64"];
+use super::{Rewriter, types};
 
 pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, times: &Times<'_>) {
     let outline = rewriter.outline;
@@ -113,7 +102,7 @@ fn converted_to_time_of_day(outline: &Outline<'_>, index: usize) -> Option<Span>
         .then(|| outline.partner(cast.value_end)..cast.value_end + 1)
 }
 
-fn is_hours_and_minutes(text: &str) -> bool {
+pub(super) fn is_hours_and_minutes(text: &str) -> bool {
     let is_number = |part: &str| {
         (1..=2).contains(&part.len()) && part.bytes().all(|byte| byte.is_ascii_digit())
     };
@@ -137,44 +126,33 @@ fn add_seconds(rewriter: &mut Rewriter<'_>, literal: Span) {
     rewriter.edits.replace_all(literal, &time);
 }
 
-/// Refuses the comparisons that [`rewrite`] has left, and the epoch of an interval that was not recognized as one.
-pub(super) fn check(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
-    if !may_compare_interval(rewriter.outline) && !has_hours_and_minutes(rewriter) {
-        return Ok(());
-    }
-    let explain = format!("EXPLAIN QUERY TREE {}", rewriter.query(&rewriter.edits));
-    let tree = rewriter.ask_without_rows(explain)?.unwrap_or_default();
+/// Gives the seconds to the texts in columns that are converted to a time of day.
+pub(super) fn add_seconds_to_texts(rewriter: &mut Rewriter<'_>) {
+    let outline = rewriter.outline;
+    let converted = |index: usize| {
+        if calls_to_time(outline, index) {
+            return outline.arguments(index).into_iter().next();
+        }
+        let cast = Cast::at(outline, index)?;
+        names_time_of_day(outline, cast.data_type).then(|| cast.value(outline))
+    };
+    let values: Vec<_> = (outline.outside_apply().into_iter())
+        .filter_map(converted)
+        .filter(|value| rewriter.literal_text(value.clone()).is_none())
+        .collect();
 
-    let mut epochs = first_arguments(&tree, &EPOCHS).into_iter();
-    if epochs.any(|[value, _]| is_interval_node(value) == Some(true)) {
-        return Err(refusal(
-            "the epoch of this interval would lose its unit; take it where the interval is made, as in \
-             extract(epoch FROM INTERVAL 5 MINUTE) or extract(epoch FROM toIntervalMinute(n))",
-        ));
-    }
-
-    for [a, b] in first_arguments(&tree, &COMPARISONS) {
-        for (node, other) in [(a, b), (b, a)] {
-            if is_interval_node(node) == Some(true) && is_interval_node(other) == Some(false) {
-                return Err(refusal(
-                    "an interval can be compared only with another one, and a difference of times is a number; write \
-                     time > previous + INTERVAL 30 MINUTE, or dateDiff('second', previous, time) > 1800",
-                ));
-            }
-
-            let is_time = element_type(node).is_some_and(|name| name.starts_with("Time"));
-            if is_time && other.split('\'').any(is_hours_and_minutes) {
-                return Err(refusal(
-                    "a time of day without seconds would be read as minutes and seconds; write it as in '08:00:00'",
-                ));
-            }
+    let found = types::of_values(rewriter, &values, "String");
+    for (value, data_type) in values.into_iter().zip(found) {
+        if data_type.is_some_and(|name| types::base_type(&name) == "String") {
+            let pattern = r"'^(\\d\\d?:\\d\\d?)$', '\\1:00'";
+            (rewriter.edits).wrap(value, "replaceRegexpOne(", &format!(", {pattern})"));
         }
     }
-    Ok(())
 }
 
 /// Most intervals shift a time or make a bucket. Statements that have only those are spared the question.
-fn may_compare_interval(outline: &Outline<'_>) -> bool {
+pub(super) fn may_compare_interval(rewriter: &Rewriter<'_>) -> bool {
+    let outline = rewriter.outline;
     let makes_bucket = |&index: &usize| {
         let function = outline.call(index).unwrap_or_default();
         ["tostartofinterval", "date_bin", "time_bucket"].contains(&function.as_str())
@@ -194,16 +172,4 @@ fn may_compare_interval(outline: &Outline<'_>) -> bool {
             && !outline.is_keyword(before, "step")
             && !bucket_lengths.contains(&index)
     })
-}
-
-fn has_hours_and_minutes(rewriter: &Rewriter<'_>) -> bool {
-    let outline = rewriter.outline;
-    let is_left = |index: usize| {
-        !rewriter.edits.is_replaced(index) && is_hours_and_minutes(&outline.tokens[index].value())
-    };
-    outline.all().any(is_left) || (rewriter.parameters.values()).any(|v| is_hours_and_minutes(v))
-}
-
-fn is_interval_node(node: &str) -> Option<bool> {
-    element_type(node).map(|name| name.starts_with("Interval"))
 }

@@ -1,8 +1,6 @@
 //! Runs one statement: checks and rewrites it, plans its scans and forwards its result. Each gets a new connection, so
 //! that no setting outlives it.
 
-use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -12,7 +10,7 @@ use hyperbytedb_engine::addresses;
 use hyperbytedb_engine::equivalents::name_equivalents;
 use hyperbytedb_engine::error::{self, code, engine_error, read_only};
 use hyperbytedb_engine::parameters;
-use hyperbytedb_engine::pushdown::{RowProvider, ScanPlan};
+use hyperbytedb_engine::pushdown::{RowProvider, ScanPlan, named_tables};
 use hyperbytedb_engine::rewrite::{
     self, Analyzer, AsofRemedy, Circumstances, Corrections, Rewritten,
 };
@@ -22,11 +20,12 @@ use sql_protocol::{Done, EngineError, EstimateRows, OpenScan, RowEstimate, Run, 
 use sql_syntax::tokenize;
 use sql_syntax::{StatementParts, quote_string};
 
+use super::attempt::{Attempt, Planning};
 use super::catalog::{Catalog, FALLBACK_DATABASE};
 use super::connection::Connection;
 use super::control::Control;
 use super::planning::StatementPlanner;
-use super::runner::{PlanningRunner, scan_error};
+use super::runner::{PlanningRunner, Shared, scan_error};
 use super::scans::{Scans, current_second};
 use super::{output, spill, system_error};
 
@@ -35,63 +34,27 @@ pub struct Executor {
     control: Arc<Control>,
     catalog: Catalog,
     scans: Arc<Scans>,
-    /// See [`StatementPlanner::hourly_zones`].
-    hourly_zones: RefCell<BTreeSet<String>>,
-}
-
-/// How an attempt to run a statement has ended, if not with an error for the user.
-enum Attempt {
-    Finished {
-        rows: u64,
-    },
-    /// The statement may succeed with less planning, and no output has been sent.
-    Misplanned(EngineError, Planning),
-    /// One of these corrections may have caused a type error, and no output has been sent.
-    TypeError(EngineError, Corrections),
-    /// An `ASOF JOIN` without an equality needs a key or another algorithm, and no output has been sent.
-    LacksAsofEquality(EngineError),
-    /// A hash join cannot run an `ASOF JOIN` although that has a key, and no output has been sent.
-    ExceedsHashJoin(EngineError),
-}
-
-impl Attempt {
-    /// The number of rows, if this is the last attempt.
-    fn into_result(self) -> Result<u64, EngineError> {
-        match self {
-            Self::Finished { rows } => Ok(rows),
-            Self::Misplanned(error, _)
-            | Self::TypeError(error, _)
-            | Self::LacksAsofEquality(error)
-            | Self::ExceedsHashJoin(error) => Err(error),
-        }
-    }
-}
-
-/// How much an attempt relies on the statement's plan.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Planning {
-    Full,
-    /// For a statement that has failed with a swapped join. The swap may have cost too much memory, because the node's
-    /// estimates miss single long texts and computed values. It may also have given a function other rows.
-    WithoutSwap,
-    /// For a statement in which chDB has asked for a column that its plan had not shown.
-    Off,
+    shared: Shared,
+    /// See [`Circumstances::has_distant_points`]. It is known once the running statement has been planned.
+    has_distant_points: bool,
 }
 
 impl Executor {
     pub fn new(start: Start, control: Arc<Control>, catalog: Catalog, scans: Arc<Scans>) -> Self {
         Self {
+            shared: Shared::new(scans.clone(), control.clone(), start.ignore_costs),
             start,
             control,
             catalog,
             scans,
-            hourly_zones: RefCell::default(),
+            has_distant_points: false,
         }
     }
 
     pub fn execute(&mut self, mut run: Run) -> Done {
         let applied = self.catalog.apply(run.changes.take().unwrap_or_default());
         let must_restart = applied.is_err();
+        self.has_distant_points = false;
         let result = applied.and_then(|()| {
             run.parameters = parameters::prepare(&run.text, &run.parameters)?;
             self.run(&run)
@@ -177,7 +140,7 @@ impl Executor {
     fn rehearse(&mut self, run: &Run, dropped: &Corrections) -> Result<(), EngineError> {
         let mut connection = self.connect(run)?;
         let statement = Statement::parse(run)?;
-        configure(&mut connection, &statement, run, dropped)?;
+        self.configure(&mut connection, &statement, run, dropped)?;
 
         let rewritten = self.rewrite(&connection, &statement, run, dropped, true)?;
         let rewritten = self.checked(&connection, &statement, rewritten.text)?;
@@ -188,14 +151,23 @@ impl Executor {
             body.to_owned()
         };
 
-        let runner = self.runner(&connection);
-        match runner.analyze(&sql) {
-            // Some statements fail on empty tables, as by dividing by a count.
-            Err(error) if !error::is_type_error(&error) => {
-                runner.run(&sql, Some(&ScanPlan::default())).map(drop)
-            }
-            result => result.map(drop),
-        }
+        let runner = self.runner(&connection, &statement, run, true);
+        runner.analyze(&sql).map(drop)
+    }
+
+    /// Gives the connection the statement's parameters, and those of its settings that apply to planning.
+    fn configure(
+        &self,
+        connection: &mut Connection,
+        statement: &Statement<'_>,
+        run: &Run,
+        dropped: &Corrections,
+    ) -> Result<(), EngineError> {
+        connection.bind(&run.parameters);
+
+        let implied = rewrite::implied_settings(statement, dropped, self.has_distant_points);
+        let own = (statement.settings.iter()).filter(|setting| !limits_result(&setting.name));
+        connection.set(implied.iter().chain(own))
     }
 
     fn connect(&mut self, run: &Run) -> Result<Connection, EngineError> {
@@ -226,10 +198,10 @@ impl Executor {
             self.catalog
                 .hide_internal_databases(current_database(run))?;
         }
-        configure(&mut connection, &statement, run, dropped)?;
+        self.configure(&mut connection, &statement, run, dropped)?;
 
         let rewritten = self.rewrite(&connection, &statement, run, dropped, false)?;
-        self.plan_and_run(connection, statement, rewritten, run, planning)
+        self.plan_and_run(connection, statement, rewritten, run, dropped, planning)
     }
 
     fn plan_and_run(
@@ -238,6 +210,7 @@ impl Executor {
         statement: Statement<'_>,
         Rewritten { text, corrections }: Rewritten,
         run: &Run,
+        dropped: &Corrections,
         planning: Planning,
     ) -> Result<Attempt, EngineError> {
         let rewritten = match self.checked(&connection, &statement, text) {
@@ -254,16 +227,21 @@ impl Executor {
 
         let planned_at = current_second();
         let (mut plan, planned_body) = (planning != Planning::Off)
-            .then(|| self.planner(&connection, &statement, run).plan())
+            .then(|| self.plan(&connection, &statement, run))
             .flatten()
             .unwrap_or_default();
+        if !self.has_distant_points && self.narrows_distant_points(&statement, run, &plan)? {
+            self.has_distant_points = true;
+            drop(connection);
+            return self.attempt_once(run, dropped, planning);
+        }
         let statement = Statement {
             body: planned_body.as_deref().unwrap_or(statement.body),
             ..statement
         };
-        let widened = self.widen_means(&connection, &statement, &plan)?;
+        let corrected = self.correct_planned(&connection, &statement, run, &mut plan)?;
         let statement = Statement {
-            body: widened.as_deref().unwrap_or(statement.body),
+            body: corrected.as_deref().unwrap_or(statement.body),
             ..statement
         };
         let fitted = self.fit_to_format(&connection, &statement, run)?;
@@ -310,20 +288,11 @@ impl Executor {
             Err(error) if statement.body != original => error::quote_original(error, original),
             Err(error) => error,
         };
-        if bytes == 0 && error::lacks_asof_equality(&error) {
-            Ok(Attempt::LacksAsofEquality(error))
-        } else if bytes == 0 && error.code == code::THERE_IS_NO_COLUMN && !planned_tables.is_empty()
-        {
-            Ok(Attempt::Misplanned(error, Planning::Off))
-        } else if bytes == 0 && is_swapped && error.code != code::TIMEOUT_EXCEEDED {
-            Ok(Attempt::Misplanned(error, Planning::WithoutSwap))
-        } else if bytes == 0 && error::exceeds_hash_join(&error, original) {
-            Ok(Attempt::ExceedsHashJoin(error))
-        } else if bytes == 0 && error::is_type_error(&error) {
-            Ok(Attempt::TypeError(error, corrections))
-        } else {
-            Err(error)
+        if bytes > 0 {
+            return Err(error);
         }
+        let has_plan = !planned_tables.is_empty();
+        Attempt::after_error(error, original, corrections, has_plan, is_swapped)
     }
 
     fn rewrite(
@@ -339,9 +308,11 @@ impl Executor {
             parameters: &run.parameters,
             now: i64::try_from(elapsed.unwrap_or_default().as_nanos()).unwrap_or(i64::MAX),
             dropped,
+            has_distant_points: self.has_distant_points,
             is_rehearsal,
         };
-        rewrite::rewrite(statement, &circumstances, &self.runner(connection))
+        let runner = self.runner(connection, statement, run, is_rehearsal);
+        rewrite::rewrite(statement, &circumstances, &runner)
     }
 
     /// Lets the statement's join keep its left side in memory, if that is the smaller one. Returns true if it does.
@@ -363,17 +334,45 @@ impl Executor {
         Ok(true)
     }
 
-    fn widen_means(
+    /// Returns true if the statement converts or rounds times, and may read one that would wrap around.
+    fn narrows_distant_points(
+        &self,
+        statement: &Statement<'_>,
+        run: &Run,
+        plan: &ScanPlan,
+    ) -> Result<bool, EngineError> {
+        if !statement.is_standard || !rewrite::may_narrow_times(statement.body) {
+            return Ok(false);
+        }
+
+        let mut tables: Vec<_> = plan.tables.keys().copied().collect();
+        if tables.is_empty() {
+            tables = named_tables(self.catalog.tables(), statement.body, &run.parameters);
+        }
+        for request in tables.into_iter().filter_map(|id| plan.distant_rows(id)) {
+            let estimate = self.control.estimate_rows(request).map_err(scan_error)?;
+            if estimate.rows > 0 {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn correct_planned(
         &self,
         connection: &Connection,
         statement: &Statement<'_>,
-        plan: &ScanPlan,
+        run: &Run,
+        plan: &mut ScanPlan,
     ) -> Result<Option<String>, EngineError> {
-        if !statement.is_standard || !plan.may_average_integers() {
+        if !statement.is_standard {
             return Ok(None);
         }
-        let widened = rewrite::widen_means(statement.body, &self.runner(connection));
-        self.checked(connection, statement, widened)
+
+        plan.unites_zeros = plan.hazards().has_float_keys;
+        let runner = self.runner(connection, statement, run, false);
+        let corrected = rewrite::correct_planned(statement, plan.hazards(), &runner)?;
+        self.checked(connection, statement, corrected)
     }
 
     fn fit_to_format(
@@ -383,7 +382,8 @@ impl Executor {
         run: &Run,
     ) -> Result<Option<String>, EngineError> {
         let fitted = if run.cast_to_timestamps && statement.is_query() {
-            rewrite::cast_to_timestamps(statement.body, &self.runner(connection))
+            let runner = self.runner(connection, statement, run, false);
+            rewrite::cast_to_timestamps(statement.body, &runner)
         } else {
             addresses::guard_raw_result(statement, &run.format)
         };
@@ -410,11 +410,17 @@ impl Executor {
         Ok(rewritten)
     }
 
-    fn runner<'a>(&'a self, connection: &'a Connection) -> PlanningRunner<'a> {
+    fn runner<'a>(
+        &'a self,
+        connection: &'a Connection,
+        statement: &'a Statement<'a>,
+        run: &'a Run,
+        is_rehearsal: bool,
+    ) -> PlanningRunner<'a> {
         PlanningRunner {
-            connection,
-            scans: &self.scans,
+            session: self.shared.session(connection, statement, run),
             catalog: &self.catalog,
+            is_rehearsal,
         }
     }
 
@@ -441,26 +447,22 @@ impl Executor {
         Ok(())
     }
 
-    fn planner<'a>(
-        &'a mut self,
-        connection: &'a Connection,
-        statement: &'a Statement<'a>,
-        run: &'a Run,
-    ) -> StatementPlanner<'a> {
-        StatementPlanner {
-            connection,
-            statement,
-            run,
+    fn plan(
+        &mut self,
+        connection: &Connection,
+        statement: &Statement<'_>,
+        run: &Run,
+    ) -> Option<(ScanPlan, Option<String>)> {
+        let planner = StatementPlanner {
+            session: self.shared.session(connection, statement, run),
             catalog: &mut self.catalog,
-            scans: &self.scans,
-            control: &self.control,
-            hourly_zones: &self.hourly_zones,
-            ignores_costs: self.start.ignore_costs,
-        }
+        };
+        planner.plan()
     }
 
     /// Removes what the user did not write, and adds the next step.
     fn reword(&self, error: EngineError, run: &Run) -> EngineError {
+        let error = error::explain_checked_cast(error, &run.text);
         let explained = error::explain_cause(error, &self.start);
         let asof_advice = error::advice_on_asof_join(&explained, &run.text);
 
@@ -471,6 +473,9 @@ impl Executor {
         }
         if let Some(advice) = asof_advice {
             message = format!("{message}; {advice}");
+        }
+        if code == code::MEMORY_LIMIT_EXCEEDED && rewrite::has_exact_quantile(&run.text) {
+            message = format!("{message}; {}", error::QUANTILE_MEMORY_ADVICE);
         }
         if code == code::UNKNOWN_TABLE && run.database.is_empty() {
             message = message.replace(&format!("{FALLBACK_DATABASE}."), "");
@@ -526,20 +531,6 @@ fn current_database(run: &Run) -> &str {
         "" => FALLBACK_DATABASE,
         database => database,
     }
-}
-
-/// Gives the connection the statement's parameters, and those of its settings that apply to planning.
-fn configure(
-    connection: &mut Connection,
-    statement: &Statement<'_>,
-    run: &Run,
-    dropped: &Corrections,
-) -> Result<(), EngineError> {
-    connection.bind(&run.parameters);
-
-    let implied = rewrite::implied_settings(statement, dropped);
-    let own = (statement.settings.iter()).filter(|setting| !limits_result(&setting.name));
-    connection.set(implied.iter().chain(own))
 }
 
 /// Accepts one statement that only reads. This runs none of the text.

@@ -1,5 +1,6 @@
 //! Everything that touches chDB or the operating system.
 
+mod attempt;
 mod catalog;
 mod connection;
 mod control;

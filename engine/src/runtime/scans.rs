@@ -6,7 +6,9 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use arrow_array::{RecordBatch, StructArray, new_null_array};
+use arrow_array::cast::AsArray;
+use arrow_array::types::Float64Type;
+use arrow_array::{ArrayRef, RecordBatch, StructArray, new_null_array};
 use arrow_ipc::reader::StreamReader;
 use arrow_schema::{ArrowError, Fields};
 use hyperbytedb_engine::pushdown::ScanPlan;
@@ -83,6 +85,11 @@ impl Scans {
         self.state.lock().plan = Some((plan, planned_at));
     }
 
+    /// Returns true if chDB has begun a scan since [`Self::finish`].
+    pub fn has_begun(&self) -> bool {
+        !self.state.lock().scans.is_empty()
+    }
+
     /// Closes every scan, and returns why one has failed, if any has.
     pub fn finish(&self) -> Option<String> {
         *self.prefetched.lock() = PrefetchedScans::default();
@@ -150,6 +157,7 @@ struct Scan {
     /// The columns that the node sends, then the placeholders.
     fields: Fields,
     requested: usize,
+    unites_zeros: bool,
     progress: Progress,
 }
 
@@ -159,6 +167,7 @@ impl Scan {
             return Self {
                 fields: Fields::from(vec![stream_field(table, 0)]),
                 requested: 1,
+                unites_zeros: false,
                 progress: Progress::Forbidden,
             };
         };
@@ -178,6 +187,7 @@ impl Scan {
         Self {
             fields: fields.collect(),
             requested: columns.len(),
+            unites_zeros: plan.unites_zeros,
             progress: request.map_or(Progress::Finished, Progress::Planned),
         }
     }
@@ -199,11 +209,24 @@ impl Scan {
             return Ok(None);
         };
         let (_, mut columns, rows) = batch.into_parts();
+        if self.unites_zeros {
+            columns.iter_mut().for_each(unite_zeros);
+        }
         let placeholders = self.fields.iter().skip(self.requested);
         columns.extend(placeholders.map(|field| new_null_array(field.data_type(), rows)));
         // This checks the types, which chDB takes on trust.
         let batch = StructArray::try_new(self.fields.clone(), columns, None)?;
         self.progress = Progress::Open(batches);
         Ok(Some(batch))
+    }
+}
+
+/// Turns -0.0 into 0.
+fn unite_zeros(column: &mut ArrayRef) {
+    let is_negative_zero = |value: &f64| value.to_bits() == (-0.0_f64).to_bits();
+    if let Some(floats) = column.as_primitive_opt::<Float64Type>()
+        && floats.values().iter().any(is_negative_zero)
+    {
+        *column = Arc::new(floats.unary::<_, Float64Type>(|value| value + 0.0));
     }
 }

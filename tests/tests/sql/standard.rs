@@ -2,6 +2,8 @@
 //!
 //! The cases of a file share one test, because starting the two databases would otherwise take most of the time.
 
+mod aliases;
+mod dates;
 mod dropped;
 pub mod duckdb;
 mod expressions;
@@ -9,6 +11,7 @@ mod fill;
 mod numbers;
 mod queries;
 mod times;
+mod values;
 
 use std::cell::RefCell;
 use std::fmt::Write;
@@ -41,7 +44,7 @@ const SCHEMA: &str = "
 struct Databases {
     sql: SqlClient,
     duckdb: RefCell<DuckDb>,
-    _node: Node,
+    node: Node,
     _sandbox: Sandbox,
 }
 
@@ -145,7 +148,7 @@ impl Databases {
         Self {
             sql,
             duckdb: RefCell::new(duckdb),
-            _node: node,
+            node,
             _sandbox: sandbox,
         }
     }

@@ -2,28 +2,38 @@
 //!
 //! The tree shows a comparison in whichever way it was written, but not where it was written.
 
-/// The lines of the first two arguments of each call of the functions in the output of `EXPLAIN QUERY TREE`. That of a
-/// missing argument is empty.
-pub fn first_arguments<'a>(tree: &'a str, functions: &[&str]) -> Vec<[&'a str; 2]> {
+/// A call in the output of `EXPLAIN QUERY TREE`.
+pub struct TreeCall<'a> {
+    pub function: &'a str,
+    /// Its own line, which ends with the type of its result.
+    pub line: &'a str,
+    /// The lines of its first two arguments. That of a missing argument is empty.
+    pub arguments: [&'a str; 2],
+}
+
+/// The calls that have an argument.
+pub fn calls(tree: &str) -> Vec<TreeCall<'_>> {
     // The lines `ARGUMENTS` and `LIST` lie between a function and its arguments.
     const ARGUMENT_INDENT: usize = 6;
     let indent = |line: &str| line.len() - line.trim_start().len();
     let lines: Vec<_> = tree.lines().collect();
 
-    let call = |(position, line): (usize, &&str)| {
+    let call = |position: usize| {
+        let line = lines[position];
         let (_, rest) = line.split_once("function_name: ")?;
         let (function, _) = rest.split_once(',')?;
-        if !functions.contains(&function) {
-            return None;
-        }
 
         let below = lines[position + 1..].iter().copied();
         let mut arguments = below
             .take_while(|inner| indent(inner) > indent(line))
             .filter(|inner| indent(inner) == indent(line) + ARGUMENT_INDENT);
-        Some([arguments.next()?, arguments.next().unwrap_or_default()])
+        Some(TreeCall {
+            function,
+            line,
+            arguments: [arguments.next()?, arguments.next().unwrap_or_default()],
+        })
     };
-    lines.iter().enumerate().filter_map(call).collect()
+    (0..lines.len()).filter_map(call).collect()
 }
 
 /// The end of a node's line, from its type or that of its first element. A subquery and `NULL` have none.

@@ -10,6 +10,7 @@ fn correction_causes_no_type_error() {
         timestamp_has_whole_seconds_only_where_no_fraction_is_allowed,
         cast_is_not_nullable_only_where_no_null_is_allowed,
         aggregate_is_not_nullable_where_no_null_is_allowed,
+        aggregate_of_no_rows_is_null_or_refused_beside_one_that_must_not_be_null,
         error_in_the_data_or_of_a_wide_number_drops_nothing,
     ]);
 }
@@ -63,6 +64,19 @@ fn aggregate_is_not_nullable_where_no_null_is_allowed(databases: &Databases) {
 
     let sum = "SELECT arraySum([sum(number), 1]) FROM numbers(4)";
     assert_eq!(databases.sql.rows(sum), json!([[7]]));
+}
+
+fn aggregate_of_no_rows_is_null_or_refused_beside_one_that_must_not_be_null(databases: &Databases) {
+    let latest = "(SELECT max(time) FROM m WHERE id < 0)";
+    for other in ["arraySum([sum(number), 1])", "anySimpleState(7)"] {
+        let statement = format!("SELECT {other}, {latest} FROM numbers(4)");
+        assert_eq!(databases.sql.rows(&statement), json!([[7, null]]));
+    }
+
+    let without_rows = |value: &str| format!("SELECT arraySum([{value}, 1]) FROM numbers(0)");
+    databases.assert_refused("ifNull(maxOrNull(n), 0)", &[&without_rows("max(number)")]);
+    let advised = without_rows("ifNull(maxOrNull(number), 0)");
+    assert_eq!(databases.sql.value(&advised), 1);
 }
 
 fn error_in_the_data_or_of_a_wide_number_drops_nothing(databases: &Databases) {

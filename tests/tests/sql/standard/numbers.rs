@@ -88,7 +88,7 @@ fn integers_alone_keep_their_digits_and_a_variant_can_still_be_asked_for(databas
                      variantType(if(id > 0, v, id)) FROM (SELECT *, id + 9007199254740993 AS big FROM m) WHERE id = 0";
     assert_eq!(
         databases.sql.rows(statement),
-        json!([["9007199254740993", "Variant(Int64, UInt64)", 0, "Int64"]])
+        json!([["9007199254740993", "Nullable(Int64)", 0, "Int64"]])
     );
 
     let difference = "SELECT count() FROM (SELECT 9007199254740993 EXCEPT SELECT 9007199254740992 UNION ALL SELECT 0.5)";

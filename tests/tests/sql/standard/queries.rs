@@ -10,6 +10,8 @@ fn subqueries_set_operations_and_windows_are_right_or_refused() {
         subquery_that_names_the_outer_table_sees_the_outer_row,
         correlated_aggregate_that_matches_no_row_has_the_value_of_no_rows,
         correlated_aggregate_sees_each_row_once_although_outer_rows_are_alike,
+        correlated_subquery_that_needs_an_outer_null_is_refused_and_its_advice_works,
+        correlated_aggregate_whose_row_would_be_lost_is_refused,
         statement_may_have_hundreds_of_subqueries_that_are_not_correlated,
         comparison_with_all_or_any_heeds_nulls_and_no_rows,
         ignore_nulls_in_lag_is_refused_and_the_named_form_skips_them,
@@ -174,6 +176,48 @@ fn correlated_aggregate_sees_each_row_once_although_outer_rows_are_alike(databas
 
     let recent = "SELECT v, (SELECT count(*) FROM m x WHERE x.v < m.v AND x.host = 'lone') FROM m WHERE host = 'lone'";
     assert!(cost(&databases.sql.send(recent), "rows") < 10);
+}
+
+fn correlated_subquery_that_needs_an_outer_null_is_refused_and_its_advice_works(
+    databases: &Databases,
+) {
+    let needing_null = [
+        "(SELECT count(*) FROM alarm WHERE level > p.depth OR p.depth IS NULL)",
+        "(SELECT max(level) FROM alarm WHERE level > coalesce(depth, 0))",
+        "(SELECT max(level) FROM alarm WHERE level = p.depth OR level < 5)",
+        "NOT EXISTS (SELECT 1 FROM alarm WHERE level > ifNull(p.depth, 0))",
+    ];
+    for subquery in needing_null {
+        let from =
+            |source: &str| format!("SELECT id, depth, {subquery} FROM {source} AS p ORDER BY id");
+        databases.assert_refused("coalesce(depth, 0) AS depth", &[&from("m")]);
+        databases.assert_same(&[
+            &from("(SELECT * REPLACE (coalesce(depth, 0) AS depth) FROM m)"),
+            &from("(SELECT * FROM m WHERE depth IS NOT NULL)"),
+        ]);
+    }
+
+    databases.assert_same(&[
+        "SELECT id, depth, (SELECT count(*) FROM alarm WHERE level > p.depth AND (host = 'a' OR level IS NULL)) FROM m AS p ORDER BY id",
+        "SELECT id, depth FROM m WHERE NOT EXISTS (SELECT 1 FROM alarm WHERE level = depth AND coalesce(id, 0) > 1) ORDER BY id",
+    ]);
+}
+
+fn correlated_aggregate_whose_row_would_be_lost_is_refused(databases: &Databases) {
+    let alarms = "FROM alarm WHERE alarm.host = m.host";
+    databases.assert_refused(
+        "(SELECT count(*) …) = 0",
+        &[
+            &format!("SELECT host, (SELECT max(n) FROM (SELECT count(*) AS n {alarms})) FROM m"),
+            &format!("SELECT host, (SELECT count(*) FROM (SELECT max(level) {alarms})) FROM m"),
+            &format!("SELECT host FROM m WHERE EXISTS (SELECT 1 {alarms} HAVING count(*) = 0)"),
+        ],
+    );
+    databases.assert_same(&[
+        &format!("SELECT id, host FROM m WHERE (SELECT count(*) {alarms}) = 0 ORDER BY id"),
+        &format!("SELECT id, host FROM m WHERE EXISTS (SELECT 1 {alarms} HAVING count(*) > 1) ORDER BY id"),
+        &format!("SELECT id, host, (SELECT min(n) FROM (SELECT max(level) AS n {alarms})) FROM m ORDER BY id"),
+    ]);
 }
 
 fn statement_may_have_hundreds_of_subqueries_that_are_not_correlated(databases: &Databases) {

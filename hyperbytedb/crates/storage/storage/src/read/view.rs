@@ -568,7 +568,9 @@ fn rows_within(rows: u64, source: TimeSpan, part: TimeSpan) -> u64 {
     }
 
     let length = |span: TimeSpan| span.last.abs_diff(span.first) as f64;
-    (rows as f64 * (length(part) / length(source)).clamp(0.0, 1.0)) as u64
+    let share = (length(part) / length(source)).clamp(0.0, 1.0);
+    // SQL takes an estimate of 0 to mean that there are no rows.
+    ((rows as f64 * share) as u64).max(1)
 }
 
 /// The approximate number of rows of a run within a slice of time, assuming that they are spread evenly over its spans.

@@ -1,85 +1,116 @@
-//! An alias called `time`.
+//! An alias that has the name of a column.
 //!
 //! In ClickHouse an alias hides the column of its name in the whole query. In standard SQL, conditions and the arguments
 //! of aggregates see the column. `prefer_column_name_to_alias` is no remedy, since `GROUP BY time` would then ignore
-//! the bucket. So each `time` that means the column is replaced by an expression that no alias can hide.
+//! the bucket. So each name that means the column is replaced by an expression that no alias can hide.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use sql_protocol::EngineError;
-use sql_syntax::{TokenKind, quote_identifier};
+use sql_syntax::{TokenKind, quote_identifier, quote_string};
 
 use super::Rewriter;
-use super::outline::{Clause, Item, Outline, Select, Span};
+use super::correlated::is_in_expression;
+use super::interval::Unit;
+use super::outline::{Clause, Outline, Select, Span};
+use super::sources::sources;
+
+/// The expressions of a query's aliases, by name.
+type Aliases<'a> = BTreeMap<Cow<'a, str>, Span>;
 
 /// A matcher sees only columns, and needs no name for their table. The brackets keep it from taking an `EXCEPT`.
-const MATCHER: &str = "(COLUMNS('^time$'))";
+pub(super) fn matcher(name: &str) -> String {
+    let mut pattern = String::from("^");
+    for character in name.chars() {
+        if character.is_ascii_punctuation() && character != '_' {
+            pattern.push('\\');
+        }
+        pattern.push(character);
+    }
+    format!("(COLUMNS({}))", quote_string(&(pattern + "$")))
+}
 
 pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, select: &Select) -> Result<(), EngineError> {
     let outline = rewriter.outline;
+    let aliases = aliases(outline, select);
+    let mut tokens = outline.own_tokens(select.span());
+    if !tokens.any(|index| is_reference(outline, &aliases, index)) {
+        return Ok(());
+    }
+
+    let mut references: BTreeMap<_, Vec<usize>> = BTreeMap::new();
+    for index in find_columns(rewriter, select, &aliases)? {
+        let name = outline.tokens[index].value();
+        references.entry(name).or_default().push(index);
+    }
+
     let items = [Clause::With, Clause::Select, Clause::GroupBy].map(|c| outline.items(select, c));
-    let is_time = |item: &&Item<'_>| item.alias.as_deref() == Some("time");
-    let alias = items.iter().flatten().find(is_time);
-    let definition = alias.map(|alias| alias.expression.clone());
-    let mut expressions = items.iter().flatten().map(|item| item.expression.clone());
-    let nested = || expressions.find_map(|span| nested_definition(outline, span));
-    let Some(definition) = definition.or_else(nested) else {
-        return Ok(());
-    };
-
-    if outline.column(definition.clone()).as_deref() == Some("time") {
-        return Ok(());
-    }
-    // `WITH 5 AS time` has no counterpart in standard SQL, and is no bucket.
-    let is_constant = !(outline.own_tokens(definition.clone()))
-        .any(|index| outline.name(index).as_deref() == Some("time"));
-    if is_constant && items[0].iter().any(|item| is_time(&item)) {
-        return Ok(());
-    }
-
-    let mut columns = find_columns(rewriter, select)?;
-    // An alias does not hide anything from its own definition.
-    columns.retain(|index| !definition.contains(index));
-    if columns.is_empty() {
-        return Ok(());
-    }
-    let Some(column) = column_expression(rewriter, select, definition)? else {
-        return Ok(());
-    };
-
     let whole_items: BTreeSet<_> = (items.iter().flatten())
-        .filter(|item| item.expression.len() == 1)
+        .filter(|item| item.expression.len() == 1 && item.alias.is_some())
         .map(|item| item.expression.start)
         .collect();
-    for index in columns {
-        let is_cast = outline.function(index.saturating_sub(2)).as_deref() == Some("cast");
-        // A matcher cannot have an alias.
-        if whole_items.contains(&index) || (outline.is_keyword(index + 1, "as") && !is_cast) {
-            rewriter
-                .edits
-                .replace(index, &format!("materialize({column})"));
-        } else {
-            rewriter.edits.replace(index, &column);
+    for (name, indexes) in references {
+        let definition = aliases[&name].clone();
+        let Some(column) = column_expression(rewriter, select, &name, definition)? else {
+            continue;
+        };
+
+        for index in indexes {
+            let is_cast = outline.function(index.saturating_sub(2)).as_deref() == Some("cast");
+            // A matcher cannot have an alias.
+            if whole_items.contains(&index) || (outline.is_keyword(index + 1, "as") && !is_cast) {
+                (rewriter.edits).replace(index, &format!("materialize({column})"));
+            } else {
+                rewriter.edits.replace(index, &column);
+            }
         }
     }
     Ok(())
 }
 
-/// The expression that is called `time` inside brackets, as in `* REPLACE (x AS time)`.
-fn nested_definition(outline: &Outline<'_>, span: Span) -> Option<Span> {
-    let is_alias = |&index: &usize| {
-        outline.is_keyword(index, "as") && outline.name(index + 1).as_deref() == Some("time")
-    };
-    let mut aliases = outline.own_tokens(span.clone()).filter(is_alias);
-    aliases.find_map(|end| {
+/// The aliases that would change the meaning of a column of their name.
+fn aliases<'a>(outline: &Outline<'a>, select: &Select) -> Aliases<'a> {
+    let mut aliases = Aliases::new();
+    for clause in [Clause::With, Clause::Select, Clause::GroupBy] {
+        for item in outline.items(select, clause) {
+            let nested = nested_definitions(outline, item.expression.clone());
+            let own = item.alias.map(|name| (name, item.expression));
+            for (name, definition) in own.into_iter().chain(nested) {
+                let is_column = outline.column(definition.clone()).as_ref() == Some(&name);
+                // `WITH 5 AS time` has no counterpart in standard SQL, and can only be meant to hide the column.
+                let is_constant = clause == Clause::With
+                    && find_name(outline, definition.clone(), &name).is_none();
+                if !is_column && !is_constant {
+                    aliases.entry(name).or_insert(definition);
+                }
+            }
+        }
+    }
+    aliases
+}
+
+fn find_name(outline: &Outline<'_>, span: Span, name: &str) -> Option<usize> {
+    (outline.own_tokens(span)).find(|&index| {
+        outline.name(index).as_deref() == Some(name) && outline.function(index).is_none()
+    })
+}
+
+/// The aliases inside brackets and their expressions, as in `* REPLACE (x AS time)`.
+fn nested_definitions<'a>(outline: &Outline<'a>, span: Span) -> Vec<(Cow<'a, str>, Span)> {
+    let definition = |end: usize| {
+        let name = outline.name(end + 1)?;
         let mut start = end;
         while start > span.start && !['(', ','].iter().any(|c| outline.is_symbol(start - 1, *c)) {
             start = outline.partner(start - 1).min(start - 1);
         }
         let is_cast = outline.function(start.saturating_sub(2)).as_deref() == Some("cast");
-        (!is_cast).then_some(start..end)
-    })
+        (!is_cast).then_some((name, start..end))
+    };
+    (outline.own_tokens(span.clone()))
+        .filter(|&index| outline.is_keyword(index, "as"))
+        .filter_map(definition)
+        .collect()
 }
 
 /// The keys of `PARTITION BY` that are a single token. Like those of `GROUP BY`, they mean the alias.
@@ -110,11 +141,16 @@ fn plain_partition_keys(outline: &Outline<'_>, select: &Select) -> Vec<usize> {
         .collect()
 }
 
-/// The tokens `time` in the query that mean the column.
-fn find_columns(rewriter: &Rewriter<'_>, select: &Select) -> Result<BTreeSet<usize>, EngineError> {
+/// The names of aliases in the query that mean a column, if there is one of that name.
+fn find_columns<'a>(
+    rewriter: &'a Rewriter<'a>,
+    select: &Select,
+    aliases: &'a Aliases<'a>,
+) -> Result<BTreeSet<usize>, EngineError> {
     let outline = rewriter.outline;
     let mut search = Search {
         rewriter,
+        aliases,
         keys: BTreeSet::new(),
         columns: BTreeSet::new(),
     };
@@ -123,66 +159,74 @@ fn find_columns(rewriter: &Rewriter<'_>, select: &Select) -> Result<BTreeSet<usi
     for key in plain_partition_keys(outline, select) {
         columns.remove(&key);
     }
-    // The parameter of a lambda hides both the alias and the column.
-    let is_parameter =
-        |&index: &usize| outline.is_symbol(index + 1, '-') && outline.is_symbol(index + 2, '>');
-    let parameters: Vec<_> = columns.iter().copied().filter(is_parameter).collect();
-    for parameter in parameters {
+
+    // The parameters of a lambda hide both the alias and the column.
+    let is_arrow =
+        |&index: &usize| outline.is_symbol(index, '-') && outline.is_symbol(index + 1, '>');
+    for arrow in outline.own_tokens(select.span()).filter(is_arrow) {
+        let start = outline.partner(arrow - 1);
+        let parameters: Vec<_> = (start..arrow).map(|index| outline.name(index)).collect();
         let ends_lambda =
             |&index: &usize| outline.is_symbol(index, ',') || outline.partner(index) < index;
-        let end = outline
-            .level(parameter..outline.tokens.len())
-            .find(ends_lambda);
-        for index in parameter..end.unwrap_or(parameter + 1) {
-            columns.remove(&index);
+        let end = outline.level(arrow..outline.tokens.len()).find(ends_lambda);
+
+        for index in start..end.unwrap_or(arrow) {
+            if parameters.contains(&outline.name(index)) {
+                columns.remove(&index);
+            }
         }
     }
     Ok(columns)
 }
 
-/// The expression for the column, or `None` if the query's tables have no `time`.
+/// The expression for the column, or `None` if the query's tables have none of that name.
 fn column_expression(
     rewriter: &mut Rewriter<'_>,
     select: &Select,
+    name: &str,
     definition: Span,
 ) -> Result<Option<String>, EngineError> {
-    const AFTER_TABLE: [&str; 14] = [
-        "join", "inner", "left", "right", "full", "cross", "asof", "any", "all", "semi", "anti",
-        "global", "array", "final",
-    ];
     let outline = rewriter.outline;
-    let Some(from) = select.clause(Clause::From) else {
-        return Ok(None);
-    };
-    let is_time = |&index: &usize| outline.name(index).as_deref() == Some("time");
-    let used = outline.own_tokens(definition).find(is_time);
-    let first_table_end = (outline.level(from.clone()).skip(1)).find(|&index| {
-        outline.is_symbol(index, ',') || outline.is_any_keyword(index, &AFTER_TABLE)
-    });
-    if used.is_some() && first_table_end.is_none() {
-        return Ok(Some(MATCHER.to_owned()));
+    let sources = sources(outline, select);
+    let used = find_name(outline, definition, name);
+    // A subquery in an expression may also take the column from the query around it.
+    if used.is_some() && sources.len() == 1 && !is_in_expression(outline, select) {
+        return Ok(Some(matcher(name)));
     }
-    let tables = rewriter.text(from.clone());
-    let query = rewriter.query_at(from.start, &format!("{MATCHER} FROM {tables}"));
-    let matches = rewriter.ask(format!("DESCRIBE ({query})"))?;
-    Ok(match matches.map(|columns| columns.lines().count()) {
-        None if used.is_none() => None,
-        None | Some(1) => Some(MATCHER.to_owned()),
-        // Of several tables, take the one that the alias is made from, or else the first, as ClickHouse does.
-        Some(_) => {
-            let qualified = used.filter(|&index| outline.is_symbol(index - 1, '.'));
-            let table = qualified.map(|index| index - 2);
-            let table = table.or(first_table_end.map(|end| end - 1));
-            let table = table.and_then(|index| outline.name(index));
-            Some(table.map_or(MATCHER.to_owned(), |name| {
-                format!("{}.time", quote_identifier(&name))
-            }))
+
+    let mut holders = Vec::new();
+    for source in &sources {
+        if (rewriter.has_column(source, name)?).unwrap_or(used.is_some()) {
+            holders.push(source);
         }
-    })
+    }
+    let first = match holders[..] {
+        [] => return Ok(None),
+        [_] => return Ok(Some(matcher(name))),
+        [first, ..] => first,
+    };
+
+    // `USING` makes one column of several.
+    let from = select.clause(Clause::From).unwrap_or_default();
+    let all = format!("{} FROM {}", matcher(name), rewriter.text(from.clone()));
+    let query = rewriter.query_at(from.start, &all);
+    let matches = rewriter.ask_without_rows(format!("DESCRIBE ({query})"))?;
+    if matches.is_some_and(|columns| columns.lines().count() == 1) {
+        return Ok(Some(matcher(name)));
+    }
+
+    // Of several tables, take the one that the alias is made from, or else the first, as ClickHouse does.
+    let qualified = used.filter(|&index| outline.is_symbol(index - 1, '.'));
+    let table = qualified.and_then(|index| outline.name(index - 2));
+    Ok(Some(match table.as_deref().or(first.qualifier()) {
+        Some(table) => format!("{}.{}", quote_identifier(table), quote_identifier(name)),
+        None => matcher(name),
+    }))
 }
 
 struct Search<'a> {
     rewriter: &'a Rewriter<'a>,
+    aliases: &'a Aliases<'a>,
     /// The keys of `GROUP BY`, as the values of their tokens.
     keys: BTreeSet<Vec<Cow<'a, str>>>,
     columns: BTreeSet<usize>,
@@ -210,7 +254,7 @@ impl<'a> Search<'a> {
                 .cloned()
                 .chain([(position + 1).to_string().into()]);
             if names.any(|name| self.keys.contains(&[name][..]))
-                || (groups_by_all && !self.has_aggregate(item.expression.clone(), true)?)
+                || (groups_by_all && !self.rewriter.has_aggregate(item.expression.clone(), true)?)
             {
                 self.keys.insert(self.values(item.expression.clone()));
                 if item.alias.is_some() || item.expression.len() > 1 {
@@ -219,8 +263,8 @@ impl<'a> Search<'a> {
             }
         }
         let list = select.clause(Clause::Select).unwrap_or_default();
-        let is_grouped =
-            select.clause(Clause::GroupBy).is_some() || self.has_aggregate(list, false)?;
+        let is_grouped = select.clause(Clause::GroupBy).is_some()
+            || self.rewriter.has_aggregate(list.clone(), false)?;
 
         for item in outline.items(select, Clause::With) {
             if !outline
@@ -232,8 +276,11 @@ impl<'a> Search<'a> {
             self.calls(item.expression, is_grouped)?;
         }
         for item in items {
+            // A bare name selects an alias of `WITH`.
+            let name = outline.column(item.expression.clone());
+            let definition = name.and_then(|name| self.aliases.get(&*name));
             let is_alias_itself =
-                item.alias.is_none() && outline.column(item.expression.clone()).is_some();
+                item.alias.is_none() && definition.is_some_and(|it| !list.contains(&it.start));
             if is_grouped {
                 self.calls(item.expression, is_grouped)?;
             } else if !is_alias_itself {
@@ -258,7 +305,7 @@ impl<'a> Search<'a> {
         let outline = self.rewriter.outline;
         let references = outline
             .own_tokens(span)
-            .filter(|&index| is_reference(outline, index));
+            .filter(|&index| is_reference(outline, self.aliases, index));
         self.columns.extend(references);
     }
 
@@ -274,7 +321,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// A key that is just `time` means the alias. Any other is computed from the column.
+    /// A key that is just a name means the alias. Any other is computed from the column.
     fn group_key(&mut self, mut span: Span) {
         let outline = self.rewriter.outline;
         if outline.is_keyword(span.start, "grouping") && outline.is_keyword(span.start + 1, "sets")
@@ -312,16 +359,11 @@ impl<'a> Search<'a> {
             {
                 continue;
             }
-            let end = outline.call_end(index);
-            let is_window = outline.is_keyword(end, "over");
-            let call = index..if is_window {
-                outline.partner(end + 1) + 1
-            } else {
-                end
-            };
+            let is_window = outline.is_keyword(outline.call_end(index), "over");
+            let call = outline.aggregate_span(index);
             if !outline
                 .own_tokens(call.clone())
-                .any(|i| is_reference(outline, i))
+                .any(|i| is_reference(outline, self.aliases, i))
             {
                 continue;
             }
@@ -338,36 +380,36 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    fn has_aggregate(&self, span: Span, counts_windows: bool) -> Result<bool, EngineError> {
-        let outline = self.rewriter.outline;
-        for index in outline.own_tokens(span) {
-            if self.rewriter.is_aggregate(index)?
-                && (counts_windows || !outline.is_keyword(outline.call_end(index), "over"))
-            {
-                return Ok(true);
-            }
-        }
-        Ok(false)
-    }
-
     fn values(&self, span: Span) -> Vec<Cow<'a, str>> {
         let tokens = self.rewriter.outline.tokens[span].iter();
         tokens.map(|token| token.value()).collect()
     }
 }
 
-/// Returns true for a `time` that is neither qualified nor a type, function, table, placeholder or new name.
-fn is_reference(outline: &Outline<'_>, index: usize) -> bool {
-    let before = |distance: usize| index.wrapping_sub(distance);
-    if outline.name(index).as_deref() != Some("time") || !outline.is_operand(index) {
+/// Returns true for the name of an alias that is neither qualified nor a type, unit, function, table, placeholder or new
+/// name. An alias does not hide anything from its own definition.
+fn is_reference(outline: &Outline<'_>, aliases: &Aliases<'_>, index: usize) -> bool {
+    let Some(name) = outline.name(index).filter(|_| outline.is_operand(index)) else {
+        return false;
+    };
+    if (aliases.get(&*name)).is_none_or(|definition| definition.contains(&index)) {
         return false;
     }
+
+    let before = |distance: usize| index.wrapping_sub(distance);
     let is_one_of =
         |index: usize, symbols: &str| symbols.chars().any(|c| outline.is_symbol(index, c));
+    let takes_unit = |function: String| {
+        ["extract", "diff", "add", "sub"]
+            .iter()
+            .any(|end| function.ends_with(end))
+    };
+    let is_unit =
+        Unit::from_keyword(&name).is_some() && outline.function(before(2)).is_some_and(takes_unit);
     let is_other = outline.is_any_keyword(before(1), &["as", "over"])
         || is_one_of(before(1), ".{")
         || (outline.is_symbol(before(1), ':') && outline.is_symbol(before(2), ':'))
         || is_one_of(index + 1, ".(")
         || outline.is_kind(index + 1, TokenKind::String);
-    !is_other
+    !is_other && !is_unit
 }

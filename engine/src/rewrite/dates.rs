@@ -1,0 +1,213 @@
+//! Dates and times outside the range of `Date` and `DateTime`, which wrap around before 1970 and after 2105.
+//!
+//! The wide types do not suit all functions, and clients expect the narrow ones. So the conversions of a point's time
+//! become wide only in a statement that reads such a distant point.
+
+use std::ops::Range;
+
+use chrono::{Datelike, NaiveDate};
+use sql_syntax::{TokenKind, tokenize};
+
+use super::Rewriter;
+use super::casts::Cast;
+use super::comparisons::is_clock;
+use super::corrections::Rule;
+use super::operands::{operand_before, product_after};
+use super::outline::{Outline, Span};
+use super::times::{Times, is_interval};
+use super::types::{self, base_type};
+
+/// Both narrow types hold these years.
+const NARROW_YEARS: Range<i32> = 1970..2106;
+
+/// The beginnings of the names, in lower case, that can convert or round a time to a narrow type.
+#[rustfmt::skip]
+const NARROWING_PREFIXES: [&str; 7] = ["date", "todate", "tostartof", "tomonday", "tolastdayof", "time_bucket", "timeslot"];
+
+/// Returns true if a distant point could give a wrong time in this text.
+#[must_use]
+pub fn may_narrow_times(text: &str) -> bool {
+    tokenize(text).any(|token| {
+        let name = token.value().to_ascii_lowercase();
+        NARROWING_PREFIXES.iter().any(|it| name.starts_with(it))
+    })
+}
+
+/// Returns true if the statement may now have a `Date32`.
+pub(super) fn rewrite(
+    rewriter: &mut Rewriter<'_>,
+    times: &Times<'_>,
+    has_distant_points: bool,
+) -> bool {
+    let outline = rewriter.outline;
+    let mut has_wide_dates = has_distant_points;
+    for index in outline.outside_apply() {
+        let Some(conversion) = Conversion::at(outline, index) else {
+            continue;
+        };
+
+        let value = conversion.value.clone();
+        let is_wide = match rewriter.literal_text(value.clone()) {
+            Some(text) => is_distant(&text),
+            None if has_distant_points => true,
+            None => {
+                conversion.is_standard_date
+                    && !is_recent(rewriter, times, value.clone())
+                    && rewriter.corrects(Rule::WideDate, value)
+            }
+        };
+        if is_wide {
+            conversion.widen(rewriter);
+            has_wide_dates |= conversion.is_date;
+        }
+    }
+    has_wide_dates
+}
+
+/// ClickHouse subtracts only narrow dates from each other. The others become their numbers of days.
+pub(super) fn subtract_wide_dates(rewriter: &mut Rewriter<'_>) {
+    let outline = rewriter.outline;
+    let is_difference = |&index: &usize| {
+        outline.is_symbol(index, '-')
+            && !outline.is_operand(index)
+            && !outline.is_symbol(index + 1, '>')
+            && !outline.is_kind(index + 1, TokenKind::Number)
+            && !is_interval(outline, index + 1)
+    };
+    let probes: Vec<_> = (outline.outside_apply().into_iter())
+        .filter(is_difference)
+        .map(|index| {
+            vec![
+                operand_before(outline, index),
+                product_after(outline, index + 1),
+            ]
+        })
+        .collect();
+
+    types::inspect(rewriter, &probes, "Date32", |rewriter, number, types| {
+        let names: Vec<_> = types.iter().map(|name| base_type(name)).collect();
+        if matches!(
+            names[..],
+            ["Date32", "Date" | "Date32"] | ["Date", "Date32"]
+        ) {
+            for operand in &probes[number] {
+                rewriter.edits.wrap(operand.clone(), "toInt32(", ")");
+            }
+        }
+    });
+}
+
+fn is_distant(text: &str) -> bool {
+    let has_full_year = text.find('-') == Some(4);
+    let date = NaiveDate::parse_and_remainder(text, "%Y-%m-%d");
+    has_full_year && date.is_ok_and(|(date, _)| !NARROW_YEARS.contains(&date.year()))
+}
+
+/// Returns true if the value is the present, or the time of a point with at most a rounding.
+fn is_recent(rewriter: &Rewriter<'_>, times: &Times<'_>, value: Span) -> bool {
+    let outline = rewriter.outline;
+    let value = outline.without_brackets(value);
+    let shifts_by_years = value.clone().any(|index| {
+        let name = outline.tokens[index].value().to_ascii_lowercase();
+        name.trim_end_matches('s').ends_with("year") && !name.starts_with("tostartof")
+    });
+    !shifts_by_years && (is_clock(outline, value.start) || times.is_time(value, &rewriter.edits))
+}
+
+enum Form {
+    /// With the token of its type.
+    Cast(usize),
+    /// `DATE '…'` or `TIMESTAMP '…'`, with the token of its keyword.
+    Literal(usize),
+    /// With the token of its name.
+    Call(usize),
+}
+
+/// A conversion to a narrow type.
+struct Conversion {
+    form: Form,
+    value: Span,
+    is_date: bool,
+    /// Whether it is a cast to `date` in the standard's spelling.
+    is_standard_date: bool,
+}
+
+impl Conversion {
+    fn at(outline: &Outline<'_>, index: usize) -> Option<Self> {
+        let (form, name, value) = if let Some(cast) = Cast::at(outline, index) {
+            let name = outline.tokens.get(cast.data_type)?.value();
+            (Form::Cast(cast.data_type), name, cast.value(outline))
+        } else if outline.call(index).is_some() && !outline.is_symbol(index.wrapping_sub(1), ':') {
+            let value = outline.arguments(index).into_iter().next()?;
+            (Form::Call(index), outline.name(index)?, value)
+        } else if outline.is_kind(index + 1, TokenKind::String) {
+            (
+                Form::Literal(index),
+                outline.name(index)?,
+                index + 1..index + 2,
+            )
+        } else {
+            return None;
+        };
+
+        let is_date = match (name.to_ascii_lowercase().as_str(), &form) {
+            ("date", _) | ("todate", Form::Call(_)) => true,
+            ("datetime", Form::Cast(_)) | ("todatetime", Form::Call(_)) => false,
+            // A rule for casts has already widened those with a fraction, and all others but literals.
+            ("timestamp", Form::Cast(_) | Form::Literal(_)) => false,
+            _ => return None,
+        };
+        Some(Self {
+            is_standard_date: is_date && matches!(form, Form::Cast(_)) && name != "Date",
+            form,
+            value,
+            is_date,
+        })
+    }
+
+    fn widen(&self, rewriter: &mut Rewriter<'_>) {
+        let outline = rewriter.outline;
+        let (Form::Cast(name) | Form::Literal(name) | Form::Call(name)) = self.form;
+        // Another rule has chosen a type, or `DateTime` has a precision.
+        let has_precision = matches!(self.form, Form::Cast(_))
+            && outline.is_symbol(name + 1, '(')
+            && outline.is_kind(name + 2, TokenKind::Number);
+        if rewriter.edits.is_replaced(name) || has_precision {
+            return;
+        }
+
+        let (wide_type, precision) = if self.is_date {
+            ("Date32", "")
+        } else {
+            ("DateTime64", ", 0")
+        };
+        match self.form {
+            Form::Literal(_) => {
+                let text = outline.tokens[name + 1].text;
+                let call = format!("to{wide_type}({text}{precision})");
+                rewriter.edits.replace_all(name..name + 2, &call);
+            }
+            Form::Call(_) if outline.is_kind(self.value.end + 1, TokenKind::Number) => {}
+            Form::Call(_) => {
+                rewriter.edits.replace(name, &format!("to{wide_type}"));
+                let end = outline.tokens[self.value.end].text;
+                (rewriter.edits).replace(self.value.end, &format!("{precision}{end}"));
+            }
+            Form::Cast(_) if outline.is_symbol(name + 1, '(') => {
+                rewriter.edits.replace_all(name..name + 2, "DateTime64(0,");
+            }
+            Form::Cast(_) => {
+                let wide_type = if self.is_date {
+                    "Date32"
+                } else {
+                    "DateTime64(0)"
+                };
+                if outline.is_kind(name, TokenKind::String) {
+                    rewriter.edits.replace(name, &format!("'{wide_type}'"));
+                } else {
+                    rewriter.edits.replace(name, wide_type);
+                }
+            }
+        }
+    }
+}
