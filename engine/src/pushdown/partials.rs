@@ -10,14 +10,22 @@
 
 use std::collections::BTreeSet;
 
-use sql_protocol::{Column, ColumnType, OpenScan, PartialCall, PartialFunction, Partials, Table};
+use sql_protocol::{
+    Column, ColumnType, EstimateRows, OpenScan, PartialCall, PartialFunction, Partials, ScanRange,
+    Table,
+};
 
 use super::aggregation::{Aggregation, Call};
 use super::cells::Cells;
-use super::{ScanPlan, subquery};
+use super::{Planner, ScanPlan, subquery};
 use crate::schema::sql_type;
 
 const COLUMN_PREFIX: &str = "_partial_";
+
+/// Planning costs as much as sending several times this many rows, which allows for an estimate that is too low.
+const FEW_ROWS: u64 = 10_000;
+/// The longest range that can count as having [`FEW_ROWS`].
+const FEW_ROWS_NS: u64 = 86_400_000_000_000;
 
 /// A table with a further column for each partial aggregate.
 #[derive(Debug, Clone, PartialEq)]
@@ -144,6 +152,30 @@ impl ScanPlan {
             .into_iter()
             .flat_map(|scan| scan.aggregations.iter().flatten())
             .filter(|aggregation| aggregation.skips_filtered_nulls())
+    }
+
+    /// Returns true if the statement reads so few rows that sending them costs less than planning it a second time. Over
+    /// a long range, even a few rows can lie in many files, which summaries spare.
+    #[must_use]
+    pub fn reads_few_rows(&self, planner: &Planner<'_>) -> bool {
+        let is_small = |&table_id: &u32| {
+            let Some(request) = self.request(table_id, Vec::new(), false) else {
+                return true;
+            };
+            let is_short =
+                |range: &ScanRange| range.max_time.abs_diff(range.min_time) <= FEW_ROWS_NS;
+            if !request.newest.is_empty() || !request.ranges.iter().all(is_short) {
+                return false;
+            }
+
+            let estimate = (planner.estimate)(EstimateRows {
+                table_id: request.table_id,
+                ranges: request.ranges,
+                ..EstimateRows::default()
+            });
+            estimate.is_some_and(|estimate| estimate.rows < FEW_ROWS)
+        };
+        !planner.ignores_costs && self.tables.keys().all(is_small)
     }
 
     /// Returns true if a table has an aggregation that qualifies, and that needs no other calls than these.

@@ -47,6 +47,9 @@ impl StatementPlanner<'_> {
             self.session.statement.is_standard,
             self.catalog.temporary_ids(),
         )?;
+        if self.with_planner(|planner| original.plan.reads_few_rows(planner))? {
+            return None;
+        }
         for partial in &partials {
             self.catalog.add_temporary(partial.table.clone()).ok()?;
         }
