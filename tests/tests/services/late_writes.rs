@@ -239,6 +239,7 @@ fn repeat_of_top_removes_only_its_own_earlier_values() {
         ("m,dc=x,host=b v=2", 2),
         ("best,dc=x,host=a note=7", 1),
         ("best,dc=other,host=a v=8", 4),
+        ("best,dc=x,host=a v=9", 5),
     ]);
     site.pass(10);
 
@@ -248,7 +249,8 @@ fn repeat_of_top_removes_only_its_own_earlier_values() {
         [1, "a", null, 7],
         [2, "b", 2, null],
         [3, "c", 3, null],
-        [4, "a", 8, null]
+        [4, "a", 8, null],
+        [5, "a", 9, null]
     ]);
     site.await_rows("SELECT host, v, note FROM best", &expected);
 }

@@ -43,6 +43,7 @@ pub use continuous_run::ContinuousRun;
 pub use error::StatementError;
 pub use export::{ExportRead, ExportWriter};
 pub use influxql_read::QueryRequest;
+pub use into::selection::SelectionOrigin;
 pub use names::check_name;
 pub use query_thread::spawn as spawn_query;
 pub(crate) use query_thread::spawn_in_span;

@@ -1,12 +1,14 @@
 //! Finds the intervals of a continuous query that late writes have changed, and that can safely be computed again.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use influxql::ast::{Expr, Field, Measurement, MeasurementName, SelectStatement};
 use query::error::QueryError;
 use query::expression::compile_regex;
 use query::plan::READING_DELAY_NS;
 use query::scan_budget::RepeatedTimes;
+use services::statements::SelectionOrigin;
 use storage::{Engine, PastDelete, TimeSpan, WrittenTimes};
 
 use super::batches::build_batches;
@@ -139,11 +141,21 @@ impl RepeatRun {
         } else {
             RepeatedTimes::default()
         };
+        let is_replaced = definition.selects_points() && !shares_results(definition, engine);
         EarlierResults {
             repeated_times,
-            replaces_selection: definition.selects_points() && !shares_results(definition, engine),
+            replaced_selection: is_replaced.then(|| selection_origin(definition, engine)),
         }
     }
+}
+
+fn selection_origin(definition: &QueryDefinition, engine: &Engine) -> SelectionOrigin {
+    if definition.has_subquery() {
+        return SelectionOrigin::Subquery;
+    }
+
+    let sources = SourceTables::new(definition, engine);
+    SelectionOrigin::Points(sources.table_names().map(Arc::unwrap_or_clone).collect())
 }
 
 /// Returns true if another query writes one of this query's fields. Its values could not be told from superseded ones.

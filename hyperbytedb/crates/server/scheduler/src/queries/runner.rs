@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use influxql::ast::SelectStatement;
 use query::error::QueryError;
 use query::scan_budget::RepeatedTimes;
-use services::statements::{ContinuousRun, StatementError};
+use services::statements::{ContinuousRun, SelectionOrigin, StatementError};
 use tracing::Instrument;
 
 use super::ContinuousQueryId;
@@ -16,15 +16,15 @@ use crate::job::JobContext;
 pub struct EarlierResults {
     /// The intervals in which a total is kept if it may depend on an expired reading.
     pub repeated_times: RepeatedTimes,
-    /// If true, the points that the query no longer selects are removed.
-    pub replaces_selection: bool,
+    /// If set, the points that the query no longer selects are removed.
+    pub replaced_selection: Option<SelectionOrigin>,
 }
 
 impl From<RepeatedTimes> for EarlierResults {
     fn from(repeated_times: RepeatedTimes) -> Self {
         Self {
             repeated_times,
-            replaces_selection: false,
+            replaced_selection: None,
         }
     }
 }
@@ -129,7 +129,7 @@ async fn run_batch(
         database: id.database.clone(),
         selects,
         repeated_times: earlier.repeated_times.clone(),
-        replaces_selection: earlier.replaces_selection,
+        replaced_selection: earlier.replaced_selection.clone(),
         timeout: context.settings.timeout,
         written: written.clone(),
     };

@@ -17,7 +17,7 @@ use tokio::runtime::Handle;
 
 use super::error::StatementError;
 use super::into::IntoWriter;
-use super::into::selection::{self, Selection};
+use super::into::selection::{self, Selection, SelectionOrigin};
 use super::query_thread;
 use super::response::ReadResponse;
 use super::running::{RunningQueries, RunningText};
@@ -31,8 +31,8 @@ pub struct ContinuousRun {
     pub database: String,
     pub selects: Vec<SelectStatement>,
     pub repeated_times: RepeatedTimes,
-    /// If true, the statements select points, and the earlier results that they no longer select are removed.
-    pub replaces_selection: bool,
+    /// If set, the statements select points, and the earlier results that they no longer select are removed.
+    pub replaced_selection: Option<SelectionOrigin>,
     /// The time limit of all statements together.
     pub timeout: Option<Duration>,
     /// Receives the number of points written.
@@ -116,9 +116,11 @@ fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(
 
     let selection = writer.selection.take();
     request.written.store(writer.finish()?, Ordering::Relaxed);
-    if let Some((selection, target)) = selection.zip(replaced) {
+    if let Some((selection, target)) = selection.zip(replaced)
+        && let Some(origin) = &request.replaced_selection
+    {
         let times: Result<Vec<_>, _> = request.selects.iter().map(selected_times).collect();
-        selection.remove_others(service, &target, &times?)?;
+        selection.remove_others(service, &target, origin, &times?)?;
     }
 
     if has_omitted_sums {
@@ -134,7 +136,7 @@ fn replaced_policy(request: &ContinuousRun, service: &QueryService) -> Option<St
     let select = request
         .selects
         .first()
-        .filter(|_| request.replaces_selection)?;
+        .filter(|_| request.replaced_selection.is_some())?;
     let target = select.target.as_ref()?;
     let database = target.database.as_deref()?;
     Some(StepTarget {

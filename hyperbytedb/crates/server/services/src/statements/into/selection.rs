@@ -20,6 +20,15 @@ use crate::statements::service::QueryService;
 const STEP_VALUES: usize = 500;
 const READ_BYTES: usize = 16 << 20;
 
+/// What a query selects from.
+#[derive(Clone)]
+pub enum SelectionOrigin {
+    /// The points of these tables. A value at any other time was written by somebody else, and stays.
+    Points(Vec<TableName>),
+    /// The rows of a subquery, which can have any time.
+    Subquery,
+}
+
 /// The points that a repeat has selected, by measurement.
 #[derive(Default)]
 pub struct Selection(HashMap<String, SelectedPoints>);
@@ -74,7 +83,7 @@ impl Selection {
         }
     }
 
-    /// Removes the other values of the selection's fields and groups within `times`.
+    /// Removes the other values of the selection's fields and groups within `times`, if they can stem from `origin`.
     ///
     /// # Errors
     /// When the target cannot be read, or the removal cannot be committed.
@@ -82,6 +91,7 @@ impl Selection {
         &self,
         service: &QueryService,
         target: &StepTarget,
+        origin: &SelectionOrigin,
         times: &[TimeSpan],
     ) -> Result<(), QueryError> {
         for (measurement, selected) in &self.0 {
@@ -92,19 +102,24 @@ impl Selection {
             };
 
             let mut superseded = Vec::new();
-            for span in times {
-                if let Some(snapshot) = service.engine.table_snapshot(&table, *span)? {
-                    snapshot.visit_points(
-                        None,
-                        PointOrder::BySeries,
-                        READ_BYTES,
-                        &mut |stored| {
-                            selected.find_superseded(&stored, &mut superseded);
-                            true
-                        },
-                    )?;
+            visit_points(service, &table, times, |stored| {
+                selected.find_superseded(stored, &mut superseded);
+            })?;
+
+            if let SelectionOrigin::Points(sources) = origin
+                && !superseded.is_empty()
+            {
+                let mut foreign_times: HashSet<i64> = superseded.iter().map(|it| it.time).collect();
+                for source in sources {
+                    visit_points(service, source, times, |stored| {
+                        for time in &stored.times {
+                            foreign_times.remove(time);
+                        }
+                    })?;
                 }
+                superseded.retain(|value| !foreign_times.contains(&value.time));
             }
+
             for values in superseded.chunks(STEP_VALUES) {
                 run_step(service, target, &removal_step(measurement, values))?;
             }
@@ -143,6 +158,23 @@ impl SelectedPoints {
             }));
         }
     }
+}
+
+fn visit_points(
+    service: &QueryService,
+    table: &TableName,
+    times: &[TimeSpan],
+    mut visit: impl FnMut(&Table),
+) -> Result<(), QueryError> {
+    for span in times {
+        if let Some(snapshot) = service.engine.table_snapshot(table, *span)? {
+            snapshot.visit_points(None, PointOrder::BySeries, READ_BYTES, &mut |stored| {
+                visit(&stored);
+                true
+            })?;
+        }
+    }
+    Ok(())
 }
 
 fn removal_step(measurement: &str, values: &[Superseded]) -> Step {
