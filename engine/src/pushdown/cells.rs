@@ -109,12 +109,14 @@ impl Rounding {
             ("toStartOfInterval", [Variation::Milliseconds(length)]) if inner_ns == MILLISECOND => {
                 return Some(Self::floor(*length));
             }
-            ("toDateTime", []) => return Some(Self::floor(SECOND)),
+            ("toDateTime", []) | ("toDateTime64", [Variation::Constant(Constant::Integer(0))]) => {
+                return Some(Self::floor(SECOND));
+            }
             ("toDateTime64", [Variation::Constant(Constant::Integer(3))]) => {
                 return Some(Self::floor(MILLISECOND));
             }
             ("CAST", [Variation::Constant(Constant::String(name))])
-                if name.eq_ignore_ascii_case("date") =>
+                if name.eq_ignore_ascii_case("date") || name == "Date32" =>
             {
                 return Some(Self::CALENDAR);
             }

@@ -200,7 +200,7 @@ impl Ranking {
 
 fn is_tag(name: &Json, columns: &Columns<'_, Value>) -> bool {
     let value = name.as_str().and_then(|name| columns.get(name));
-    matches!(value, Some(Value::Tag(_)))
+    matches!(value, Some(Value::Tag(_) | Value::TagOrNull(_)))
 }
 
 fn are_tags(names: &[Json], columns: &Columns<'_, Value>) -> bool {

@@ -90,10 +90,9 @@ fn aliases<'a>(outline: &Outline<'a>, select: &Select) -> Aliases<'a> {
     aliases
 }
 
+/// The first token that uses this name as that of a column or an alias, with or without a qualifier.
 fn find_name(outline: &Outline<'_>, span: Span, name: &str) -> Option<usize> {
-    (outline.own_tokens(span)).find(|&index| {
-        outline.name(index).as_deref() == Some(name) && outline.function(index).is_none()
-    })
+    (outline.own_tokens(span)).find(|&index| value_name(outline, index).as_deref() == Some(name))
 }
 
 /// The aliases inside brackets and their expressions, as in `* REPLACE (x AS time)`.
@@ -189,8 +188,12 @@ fn column_expression(
     let outline = rewriter.outline;
     let sources = sources(outline, select);
     let used = find_name(outline, definition, name);
-    // A subquery in an expression may also take the column from the query around it.
-    if used.is_some() && sources.len() == 1 && !is_in_expression(outline, select) {
+    // This spares a question. A subquery in an expression may also take the column from the query around it.
+    if let [source] = &sources[..]
+        && used.is_some()
+        && rewriter.table(source).is_none()
+        && !is_in_expression(outline, select)
+    {
         return Ok(Some(matcher(name)));
     }
 
@@ -386,16 +389,16 @@ impl<'a> Search<'a> {
     }
 }
 
-/// Returns true for the name of an alias that is neither qualified nor a type, unit, function, table, placeholder or new
-/// name. An alias does not hide anything from its own definition.
+/// Returns true for the unqualified name of an alias. An alias does not hide anything from its own definition.
 fn is_reference(outline: &Outline<'_>, aliases: &Aliases<'_>, index: usize) -> bool {
-    let Some(name) = outline.name(index).filter(|_| outline.is_operand(index)) else {
-        return false;
-    };
-    if (aliases.get(&*name)).is_none_or(|definition| definition.contains(&index)) {
-        return false;
-    }
+    let definition = value_name(outline, index).and_then(|name| aliases.get(&*name));
+    definition.is_some_and(|definition| !definition.contains(&index))
+        && !outline.is_symbol(index.wrapping_sub(1), '.')
+}
 
+/// The token's name, unless it is that of a type, unit, function, table or placeholder, or a new one.
+fn value_name<'a>(outline: &Outline<'a>, index: usize) -> Option<Cow<'a, str>> {
+    let name = outline.name(index).filter(|_| outline.is_operand(index))?;
     let before = |distance: usize| index.wrapping_sub(distance);
     let is_one_of =
         |index: usize, symbols: &str| symbols.chars().any(|c| outline.is_symbol(index, c));
@@ -407,9 +410,9 @@ fn is_reference(outline: &Outline<'_>, aliases: &Aliases<'_>, index: usize) -> b
     let is_unit =
         Unit::from_keyword(&name).is_some() && outline.function(before(2)).is_some_and(takes_unit);
     let is_other = outline.is_any_keyword(before(1), &["as", "over"])
-        || is_one_of(before(1), ".{")
+        || outline.is_symbol(before(1), '{')
         || (outline.is_symbol(before(1), ':') && outline.is_symbol(before(2), ':'))
         || is_one_of(index + 1, ".(")
         || outline.is_kind(index + 1, TokenKind::String);
-    !is_other && !is_unit
+    (!is_other && !is_unit).then_some(name)
 }

@@ -19,7 +19,7 @@ fn find_column(table: &Table, name: &str) -> Option<ColumnType> {
 
 impl<'a> Rewriter<'a> {
     /// `None` for a subquery, a name from `WITH`, a table function or a table of ClickHouse.
-    fn table(&self, source: &Source<'_>) -> Option<&'a Table> {
+    pub(super) fn table(&self, source: &Source<'_>) -> Option<&'a Table> {
         if query_bracket(self.outline, source).is_some() {
             return None;
         }

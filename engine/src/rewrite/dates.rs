@@ -20,6 +20,11 @@ use super::types::{self, base_type};
 /// Both narrow types hold these years.
 const NARROW_YEARS: Range<i32> = 1970..2106;
 
+/// A time in other years is only a bound for all points, and would overflow in a comparison with them.
+const YEARS_OF_POINTS: Range<i32> = 1678..2262;
+/// A `Date32` can hold earlier years, but ClickHouse does not parse them as one.
+const FIRST_PARSED_YEAR: i32 = 1900;
+
 /// The beginnings of the names, in lower case, that can convert or round a time to a narrow type.
 #[rustfmt::skip]
 const NARROWING_PREFIXES: [&str; 7] = ["date", "todate", "tostartof", "tomonday", "tolastdayof", "time_bucket", "timeslot"];
@@ -47,8 +52,12 @@ pub(super) fn rewrite(
         };
 
         let value = conversion.value.clone();
-        let is_wide = match rewriter.literal_text(value.clone()) {
-            Some(text) => is_distant(&text),
+        let text = rewriter.literal_text(value.clone());
+        let year = text.as_deref().and_then(year_of);
+        let is_wide = match text {
+            Some(_) => {
+                year.is_some_and(|it| YEARS_OF_POINTS.contains(&it) && !NARROW_YEARS.contains(&it))
+            }
             None if has_distant_points => true,
             None => {
                 conversion.is_standard_date
@@ -57,6 +66,9 @@ pub(super) fn rewrite(
             }
         };
         if is_wide {
+            if conversion.is_date && year.is_some_and(|year| year < FIRST_PARSED_YEAR) {
+                (rewriter.edits).wrap(conversion.value.clone(), "toDateTime64(", ", 0)");
+            }
             conversion.widen(rewriter);
             has_wide_dates |= conversion.is_date;
         }
@@ -97,10 +109,10 @@ pub(super) fn subtract_wide_dates(rewriter: &mut Rewriter<'_>) {
     });
 }
 
-fn is_distant(text: &str) -> bool {
-    let has_full_year = text.find('-') == Some(4);
-    let date = NaiveDate::parse_and_remainder(text, "%Y-%m-%d");
-    has_full_year && date.is_ok_and(|(date, _)| !NARROW_YEARS.contains(&date.year()))
+fn year_of(text: &str) -> Option<i32> {
+    let (date, _) = NaiveDate::parse_and_remainder(text, "%Y-%m-%d").ok()?;
+    // chrono also accepts a short year, which ClickHouse reads in another way.
+    (text.find('-') == Some(4)).then(|| date.year())
 }
 
 /// Returns true if the value is the present, or the time of a point with at most a rounding.
@@ -183,7 +195,7 @@ impl Conversion {
         };
         match self.form {
             Form::Literal(_) => {
-                let text = outline.tokens[name + 1].text;
+                let text = rewriter.text(self.value.clone());
                 let call = format!("to{wide_type}({text}{precision})");
                 rewriter.edits.replace_all(name..name + 2, &call);
             }

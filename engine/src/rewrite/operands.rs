@@ -1,5 +1,7 @@
 //! The operands of a comparison, and the parts of a `CASE`.
 
+use sql_syntax::TokenKind;
+
 use super::outline::{Outline, Span};
 
 /// An operand of a comparison does not extend over these keywords.
@@ -110,6 +112,11 @@ pub(super) fn value_starting_at(outline: &Outline<'_>, start: usize) -> Span {
 
     let last_of_case = case_parts(outline, first).and_then(|parts| Some(parts.last()?.end));
     let mut end = last_of_case.unwrap_or(outline.partner(first)) + 1;
+    if outline.is_any_keyword(first, &["date", "timestamp"])
+        && outline.is_kind(end, TokenKind::String)
+    {
+        end += 1;
+    }
     loop {
         end = if outline.is_symbol(end, '(') || outline.is_symbol(end, '[') {
             outline.partner(end) + 1

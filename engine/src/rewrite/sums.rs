@@ -41,7 +41,14 @@ fn sum_at(outline: &Outline<'_>, index: usize) -> Option<(Span, Span)> {
     }
 
     let value = outline.without_quantifier(outline.arguments(index).into_iter().next()?);
-    Some((outline.aggregate_span(index), value))
+    // A sum of hashes is a checksum, and is meant to wrap around.
+    let is_hash = |name: String| {
+        ["hash", "fingerprint", "halfmd5", "crc64", "xxh3"]
+            .iter()
+            .any(|it| name.contains(it))
+    };
+    let is_checksum = outline.call(value.start).is_some_and(is_hash);
+    (!is_checksum).then(|| (outline.aggregate_span(index), value))
 }
 
 /// The type of a partial aggregate from the node, if the value is one. It is empty unless their sum can overflow.

@@ -23,12 +23,11 @@ const SHIFTS: &[(&str, i64)] = &[
     ("subtractDays(addSeconds(time, 0.25), 0.5)", -43_199_750),
     ("dateAdd(hour, 1.5, time)", 5_400_000),
     ("timestamp_sub(time, INTERVAL 1.5 MINUTE)", -90_000),
-    // Whole and computed lengths stay as they are.
+    // Whole lengths stay as they are, also if they are computed.
     ("time + INTERVAL 2.0 HOUR", 7_200_000),
     ("time + INTERVAL 1.5e1 SECOND", 15_000),
     ("time + INTERVAL 1.5 * 2 HOUR", 10_800_000),
-    ("time + INTERVAL 3 / 2 HOUR", 3_600_000),
-    ("addHours(time, 1.5 + v)", 3_600_000),
+    ("addHours(time, 1 + v)", 3_600_000),
 ];
 
 #[rustfmt::skip]
@@ -65,6 +64,8 @@ fn literal_fraction_becomes_a_smaller_unit_or_is_refused() {
         "time + INTERVAL 0.5 NANOSECOND",
         "time + INTERVAL 1e-60 DAY",
         "addMonths(time, 0.5)",
+        "time + INTERVAL 3 / 2 HOUR",
+        "addHours(time, 1.5 + v)",
         "time_bucket('0.5 months', time)",
     ] {
         let error = sql.error(&format!("SELECT {inexact} FROM m"), 400);

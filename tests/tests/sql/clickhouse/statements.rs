@@ -24,6 +24,19 @@ fn gzip(bytes: &[u8]) -> Vec<u8> {
 }
 
 #[test]
+fn time_bucket_of_a_point_before_1970_does_not_wrap_around() {
+    let node = ClickHouseNode::with_users(sandbox());
+    node.write("rain mm=3 -34516800");
+
+    let statement =
+        "SELECT toStartOfMonth(time), toStartOfInterval(time, INTERVAL 1 DAY) FROM shop.rain";
+    assert_result(
+        &node.post("/", &READER, statement),
+        "1968-11-01\t1968-11-27 00:00:00\n",
+    );
+}
+
+#[test]
 fn statement_takes_its_text_database_parameters_settings_and_format_from_the_request() {
     let node = ClickHouseNode::with_users(sandbox());
     let post = |target: &str, body: &str| node.post(target, &READER, body);

@@ -175,7 +175,7 @@ const ORDERS: &[(&str, bool)] = &[
     ("SELECT length(groupArray(b.v)) FROM $J", false),
     ("SELECT any(b.v) > -1 FROM $J", false),
     ("SELECT argMax(b.v, a.time) > -1 FROM $J", false),
-    ("SELECT median(b.v) FROM $J", false),
+    ("SELECT quantileTDigest(b.v) > -1 FROM $J", false),
     ("SELECT max(r) FROM (SELECT row_number() OVER () AS r FROM $J)", false),
     ("SELECT max(rowNumberInAllBlocks()) FROM $J", false),
     ("SELECT DISTINCT a.host FROM $J ORDER BY b.v", false),

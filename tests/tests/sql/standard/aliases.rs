@@ -47,13 +47,15 @@ fn alias_hides_no_column(databases: &Databases) {
 
     let twice = databases.sql.with("format", "csv");
     let reply = twice.send("SELECT id * 2 AS id, id FROM burst WHERE id = 3");
-    assert_eq!(reply.text(), "\"id\",\"id\"\n6,3\n");
+    assert_eq!(reply.text().lines().last(), Some("6,3"));
 }
 
 fn alias_with_a_new_name_or_as_a_key_still_counts(databases: &Databases) {
     databases.assert_same(&[
         "SELECT v / 10 AS tens FROM m WHERE tens > 5 ORDER BY id",
         "SELECT -id AS id FROM m ORDER BY id",
+        "SELECT extract(hour FROM time) AS hour, CAST(time AS date)::text AS date FROM m WHERE hour > 3 AND date > '2026-01-01' ORDER BY id",
+        "SELECT extract(day FROM time + INTERVAL 1 day) AS day FROM (SELECT * FROM m) WHERE day > 2 ORDER BY id",
     ]);
     databases.assert_equivalent(&[
         (

@@ -60,7 +60,7 @@ fn distant_point_keeps_its_date_and_its_time_bucket(databases: &Databases) {
         )]);
     }
 
-    let recent = "SELECT toTypeName(time::date), toTypeName(toStartOfDay(time)) FROM m WHERE time > '2026-01-01' AND time < '2027-01-01'";
+    let recent = "SELECT toTypeName(time::date), toTypeName(toDateTime(time)) FROM m WHERE time > '2026-01-01' AND time < '2027-01-01'";
     assert_eq!(
         databases.sql.rows(recent)[0],
         json!(["Date", "DateTime('UTC')"])
@@ -71,9 +71,13 @@ fn distant_point_keeps_its_date_and_its_time_bucket(databases: &Databases) {
 }
 
 fn distant_literal_or_text_keeps_its_date(databases: &Databases) {
+    let bounds = "SELECT count(*) FROM burst WHERE time BETWEEN toDateTime('1900-01-01') AND toDateTime('9999-12-31')";
+    assert_eq!(databases.sql.value(bounds), 4);
+
     databases.assert_same(&[
         "SELECT (DATE '1961-01-01')::text, '2200-01-01'::date::text, (TIMESTAMP '1961-01-01 08:00:00')::text",
         "SELECT count(*) FROM m WHERE time < DATE '1969-06-01' OR time > '2110-01-01'::timestamp",
+        "SELECT (DATE '1861-03-05')::text, '1899-12-31'::date::text",
         "SELECT note::date::text FROM m WHERE host = 'born' AND time = '2026-01-01'",
         "SELECT DATE '2026-01-01' - note::date FROM m WHERE host = 'born' AND time = '2026-01-01'",
         "SELECT (time - INTERVAL 70 YEAR)::date::text FROM burst",

@@ -150,6 +150,8 @@ fn sum_beyond_64_bits_is_refused_and_its_advice_works(databases: &Databases) {
         "SELECT toTypeName(sum(id)), toTypeName(sum(toUInt64(id))), sum(id) FROM m WHERE v > -9";
     assert_eq!(databases.sql.rows(types)[0][0], "Nullable(Int64)");
     assert_eq!(databases.sql.rows(types)[0][1], "Nullable(UInt64)");
+    let checksum = "SELECT sum(cityHash64(id)) = sumWithOverflow(cityHash64(id)) FROM m";
+    assert_eq!(databases.sql.value(checksum), 1);
     let wrapping = "SELECT sumWithOverflow(bitNot(number)) FROM numbers(2)";
     assert_eq!(databases.sql.value(wrapping), u64::MAX - 2);
 }
