@@ -50,6 +50,9 @@ const SUM_OVERFLOW: &str = "a sum of integers does not fit into 64 bits; write s
 
 pub const QUANTILE_MEMORY_ADVICE: &str = "median and quantile keep all values in memory; quantileTDigest(0.5)(v) needs little, and gives an estimate";
 
+pub const WIDE_TIMES_ADVICE: &str = "the statement's range has a point that Date and DateTime cannot hold, so it has Date32 and \
+    DateTime64 instead; to leave such points out, add WHERE time BETWEEN '1970-02-01' AND '2105-01-01'";
+
 /// Other joins spill to disk by themselves. The setting names no second algorithm, so a join that it cannot serve is refused
 /// instead of losing a condition.
 const ASOF_MEMORY_ADVICE: &str = "an ASOF JOIN keeps its right side in memory, so select fewer rows of that side in a \

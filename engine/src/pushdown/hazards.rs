@@ -80,7 +80,9 @@ fn aggregates_integers(step: &Json, function: &str) -> bool {
 
 /// The types of the values that a step looks up in a hash table.
 fn key_types(step: &Json) -> Vec<&str> {
-    let listed = list(step, "Keys").iter().chain(list(step, "Columns"));
+    let listed = ["Keys", "Columns", "Partition By"]
+        .into_iter()
+        .flat_map(|it| list(step, it));
     let listed: BTreeSet<_> = listed.filter_map(Json::as_str).collect();
     let is_key = |name: &str| {
         listed.contains(name)
@@ -101,15 +103,11 @@ fn key_types(step: &Json) -> Vec<&str> {
         .collect()
 }
 
-/// The types of the left sides of `IN` in a step's program, whose registers are reused.
+/// The types of the first arguments of `IN` and its like in a step's program, whose registers are reused.
 fn member_types(step: &Json) -> Vec<&str> {
-    const FUNCTIONS: [&str; 6] = [
-        "in",
-        "notIn",
-        "nullIn",
-        "notNullIn",
-        "globalIn",
-        "globalNotIn",
+    #[rustfmt::skip]
+    const FUNCTIONS: [&str; 9] = [
+        "in", "notIn", "nullIn", "notNullIn", "globalIn", "globalNotIn", "caseWithExpression", "transform", "has",
     ];
     let mut registers = HashMap::new();
     let mut types = Vec::new();

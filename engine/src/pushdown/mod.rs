@@ -169,16 +169,16 @@ impl ScanPlan {
         }
     }
 
-    /// Asks for the rows before 1970 and after 2105 among those that the statement needs of a table, if there can be any.
+    /// Asks for the rows before `first_ns` and after 2105 among those that the statement needs of a table, if there can be any.
     #[must_use]
-    pub fn distant_rows(&self, table_id: u32) -> Option<EstimateRows> {
+    pub fn distant_rows(&self, table_id: u32, first_ns: i64) -> Option<EstimateRows> {
         let request = self.request(table_id, Vec::new(), false)?;
         let newest = request.newest.iter().flat_map(|rows| &rows.ranges);
         let needed = (request.ranges.iter().chain(newest))
             .map(|range| RowSet::between(range.min_time.into(), range.max_time.into()));
 
-        let distant =
-            RowSet::between(i128::MIN, -1).union(&RowSet::between(time::DATE_TIME_END, i128::MAX));
+        let distant = RowSet::between(i128::MIN, i128::from(first_ns) - 1)
+            .union(&RowSet::between(time::DATE_TIME_END, i128::MAX));
         let ranges = RowSet::union_of_ranges(needed)
             .intersection(&distant)
             .into_ranges();

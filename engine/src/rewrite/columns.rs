@@ -12,6 +12,14 @@ pub(super) fn query_at<'a>(outline: &'a Outline<'a>, index: usize) -> Option<&'a
     (outline.selects.iter()).find(|select| select.span().contains(&index))
 }
 
+/// Returns true for `ROLLUP`, `CUBE` and `GROUPING SETS`.
+pub(super) fn has_totals(outline: &Outline<'_>, select: &Select) -> bool {
+    let mut keys = select
+        .clauses(&[Clause::GroupBy, Clause::Subtotals])
+        .flatten();
+    keys.any(|index| outline.is_any_keyword(index, &["rollup", "cube", "grouping"]))
+}
+
 fn find_column(table: &Table, name: &str) -> Option<ColumnType> {
     let column = table.columns.iter().find(|column| column.name == name)?;
     Some(column.column_type())
@@ -24,10 +32,15 @@ impl<'a> Rewriter<'a> {
             return None;
         }
 
+        if self.outline.is_symbol(source.span.start, '{') {
+            return (self.analyzer).table(None, &self.literal_text(source.span.clone())?);
+        }
+
         let database = (source.span.len() > 1)
             .then(|| self.outline.name(source.span.start))
             .flatten();
-        (self.analyzer).table(database.as_deref(), source.table.as_deref()?)
+        let name = source.table.as_deref()?;
+        self.analyzer.table(database.as_deref(), name)
     }
 
     /// Returns `None` if ClickHouse cannot analyze the source by itself.
@@ -45,6 +58,53 @@ impl<'a> Rewriter<'a> {
         let description = self.ask_without_rows(format!("DESCRIBE ({query})"))?;
         let start = format!("{name}\t");
         Ok(description.map(|rows| rows.lines().any(|row| row.starts_with(&start))))
+    }
+
+    /// The source of `outer` that has the column which a name in its subquery `inside` refers to, if it is such a name.
+    pub(super) fn outer_source(
+        &mut self,
+        outer: &Select,
+        inside: &Span,
+        name: Span,
+    ) -> Result<Option<Source<'a>>, EngineError> {
+        let outline = self.outline;
+        let inner_sources: Vec<_> = (outline.selects.iter())
+            .filter(|it| inside.contains(&it.span().start) && it.span().contains(&name.start))
+            .flat_map(|select| sources(outline, select))
+            .collect();
+        let is_table =
+            |source: &Source<'_>| source.table.is_some() && source.span.contains(&name.start);
+        let column = outline.column(name.clone());
+        let Some(column) = column.filter(|_| !inner_sources.iter().any(is_table)) else {
+            return Ok(None);
+        };
+
+        if name.len() > 1 {
+            let qualifier = outline.name(name.end - 3);
+            let is_named = |source: &Source<'_>| source.qualifier() == qualifier.as_deref();
+            let source = sources(outline, outer).into_iter().find(is_named);
+            return Ok(source.filter(|_| !inner_sources.iter().any(is_named)));
+        }
+
+        let is_alias = outline.is_keyword(name.start - 1, "as")
+            || !definitions(outline, name.clone(), &column).is_empty();
+        if is_alias {
+            return Ok(None);
+        }
+        for source in inner_sources
+            .iter()
+            .filter(|it| !it.span.contains(&name.start))
+        {
+            if self.has_column(source, &column)? != Some(false) {
+                return Ok(None);
+            }
+        }
+        for source in sources(outline, outer) {
+            if self.has_column(&source, &column)? == Some(true) {
+                return Ok(Some(source));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns true if any table of the statement has a tag of this name.
@@ -73,13 +133,9 @@ impl<'a> Rewriter<'a> {
 
         let is_of_source =
             span.len() == 1 || outline.name(span.end - 3).as_deref() == source.qualifier();
-        let has_totals = (select
-            .clauses(&[Clause::GroupBy, Clause::Subtotals])
-            .flatten())
-        .any(|index| outline.is_any_keyword(index, &["rollup", "cube", "grouping"]));
         let has_lambda = (select.span())
             .any(|index| outline.is_symbol(index, '-') && outline.is_symbol(index + 1, '>'));
-        if !is_of_source || has_totals || has_lambda {
+        if !is_of_source || has_totals(outline, select) || has_lambda {
             return None;
         }
 

@@ -6,6 +6,7 @@ use sql_syntax::quote_string;
 use super::columns::query_at;
 use super::outline::{Clause, Outline, Select, Span};
 use super::sources::sources;
+use super::strictness::rejects;
 use super::{Rewriter, refusal};
 
 /// A query in brackets after one of these is no value.
@@ -209,7 +210,19 @@ fn needs_row(rewriter: &mut Rewriter<'_>, select: &Select) -> Result<bool, Engin
         .own_tokens(list)
         .chain(outline.own_tokens(parent_list));
     let is_value = single_value(outline, parent.scope.start.saturating_sub(1)).is_some();
-    Ok(is_source && (!is_value || tokens.any(|index| absorbs_null(outline, index))))
+    let stays_null = is_value && !tokens.any(|index| absorbs_null(outline, index));
+    Ok(is_source && !stays_null && !rejects_null_row(outline, parent, select))
+}
+
+/// Returns true if the `WHERE` of `parent` removes the row that its source `select` has for no input.
+fn rejects_null_row(outline: &Outline<'_>, parent: &Select, select: &Select) -> bool {
+    let condition = parent.clause(Clause::Where).unwrap_or_default();
+    outline.items(select, Clause::Select).iter().any(|item| {
+        let mut tokens = outline.own_tokens(item.expression.clone());
+        let is_named = |name: Span| item.alias.is_some() && outline.column(name) == item.alias;
+        !tokens.any(|index| absorbs_null(outline, index))
+            && rejects(outline, condition.clone(), &is_named)
+    })
 }
 
 enum NoRows {

@@ -19,15 +19,14 @@ const MOVED_ZONES: [(&str, u16, &str); 6] = [
     ("Pacific/Kiritimati", 1994, "Etc/GMT-14"),
 ];
 
-/// The functions, parts of `extract` and specifier of `formatDateTime` that use an offset, in lower case.
-const USES_OF_OFFSET: [&str; 7] = [
+/// The functions and parts of `extract` that use an offset, in lower case.
+const USES_OF_OFFSET: [&str; 6] = [
     "timezoneoffset",
     "timezone_hour",
     "toutctimestamp",
     "fromutctimestamp",
     "to_utc_timestamp",
     "from_utc_timestamp",
-    "%z",
 ];
 
 pub(super) fn check(rewriter: &Rewriter<'_>, statement: &Statement<'_>) -> Result<(), EngineError> {
@@ -53,10 +52,9 @@ pub(super) fn check(rewriter: &Rewriter<'_>, statement: &Statement<'_>) -> Resul
         return Ok(());
     };
 
-    let uses_offset = values()
-        .chain([statement.body])
-        .map(str::to_ascii_lowercase)
-        .any(|text| USES_OF_OFFSET.iter().any(|name| text.contains(name)));
+    let body = statement.body.to_ascii_lowercase();
+    let prints_offset = body.contains("format") && values().any(|value| value.contains("%z"));
+    let uses_offset = prints_offset || USES_OF_OFFSET.iter().any(|name| body.contains(name));
     if !uses_offset {
         return Ok(());
     }

@@ -3,6 +3,7 @@
 //! The wide types do not suit all functions, and clients expect the narrow ones. So the conversions of a point's time
 //! become wide only in a statement that reads such a distant point.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use chrono::{Datelike, NaiveDate};
@@ -12,10 +13,12 @@ use super::Rewriter;
 use super::casts::Cast;
 use super::comparisons::is_clock;
 use super::corrections::Rule;
-use super::operands::{operand_before, product_after};
+use super::interval::DAY;
+use super::operands::{operand_after, operand_before, product_after};
 use super::outline::{Outline, Span};
 use super::times::{Times, is_interval};
 use super::types::{self, base_type};
+use crate::statement::Statement;
 
 /// Both narrow types hold these years.
 const NARROW_YEARS: Range<i32> = 1970..2106;
@@ -29,13 +32,31 @@ const FIRST_PARSED_YEAR: i32 = 1900;
 #[rustfmt::skip]
 const NARROWING_PREFIXES: [&str; 7] = ["date", "todate", "tostartof", "tomonday", "tolastdayof", "time_bucket", "timeslot"];
 
-/// Returns true if a distant point could give a wrong time in this text.
+/// The time before which a point is distant for this statement, in nanoseconds; `None` if it narrows no time.
 #[must_use]
-pub fn may_narrow_times(text: &str) -> bool {
-    tokenize(text).any(|token| {
-        let name = token.value().to_ascii_lowercase();
-        NARROWING_PREFIXES.iter().any(|it| name.starts_with(it))
-    })
+pub fn first_narrow_time(
+    statement: &Statement<'_>,
+    parameters: &BTreeMap<String, String>,
+) -> Option<i64> {
+    let words: Vec<_> = tokenize(statement.body)
+        .map(|token| token.value().to_ascii_lowercase())
+        .collect();
+    let narrows = |word: &String| NARROWING_PREFIXES.iter().any(|it| word.starts_with(it));
+    if !words.iter().any(narrows) {
+        return None;
+    }
+
+    // A sensor without a clock writes in the first days of 1970, whose week or local day can begin in 1969.
+    let rounds_back = |word: &str| {
+        (word.contains('/') && word.len() > 1)
+            || ["week", "monday", "timezone"]
+                .iter()
+                .any(|it| word.contains(it))
+    };
+    let mut texts = (words.iter().chain(parameters.values()))
+        .map(String::as_str)
+        .chain(statement.setting_names());
+    Some(if texts.any(rounds_back) { 8 * DAY } else { 0 })
 }
 
 /// Returns true if the statement may now have a `Date32`.
@@ -54,17 +75,16 @@ pub(super) fn rewrite(
         let value = conversion.value.clone();
         let text = rewriter.literal_text(value.clone());
         let year = text.as_deref().and_then(year_of);
-        let is_wide = match text {
+        let is_distant = match text {
             Some(_) => {
                 year.is_some_and(|it| YEARS_OF_POINTS.contains(&it) && !NARROW_YEARS.contains(&it))
             }
-            None if has_distant_points => true,
-            None => {
-                conversion.is_standard_date
-                    && !is_recent(rewriter, times, value.clone())
-                    && rewriter.corrects(Rule::WideDate, value)
-            }
+            None => has_distant_points,
         };
+        let may_be_distant = conversion.is_standard_date
+            && ((text.is_none() && !is_recent(rewriter, times, value.clone()))
+                || is_far_shift(outline, conversion.following(outline)));
+        let is_wide = is_distant || (may_be_distant && rewriter.corrects(Rule::WideDate, value));
         if is_wide {
             if conversion.is_date && year.is_some_and(|year| year < FIRST_PARSED_YEAR) {
                 (rewriter.edits).wrap(conversion.value.clone(), "toDateTime64(", ", 0)");
@@ -119,11 +139,26 @@ fn year_of(text: &str) -> Option<i32> {
 fn is_recent(rewriter: &Rewriter<'_>, times: &Times<'_>, value: Span) -> bool {
     let outline = rewriter.outline;
     let value = outline.without_brackets(value);
-    let shifts_by_years = value.clone().any(|index| {
-        let name = outline.tokens[index].value().to_ascii_lowercase();
-        name.trim_end_matches('s').ends_with("year") && !name.starts_with("tostartof")
-    });
-    !shifts_by_years && (is_clock(outline, value.start) || times.is_time(value, &rewriter.edits))
+    let is_shifted = value.clone().any(|index| is_far_shift(outline, index));
+    !is_shifted && (is_clock(outline, value.start) || times.is_time(value, &rewriter.edits))
+}
+
+/// Returns true if the operator or function at `index` may move a time by decades.
+fn is_far_shift(outline: &Outline<'_>, index: usize) -> bool {
+    let name = outline.tokens.get(index).map_or("", |token| token.text);
+    let mut length = if matches!(name, "+" | "-") {
+        operand_after(outline, index + 1)
+    } else if name.starts_with("add") || name.starts_with("subtract") {
+        index..outline.call_end(index)
+    } else {
+        return false;
+    };
+
+    length.any(|index| {
+        let token = &outline.tokens[index];
+        token.text.to_ascii_lowercase().contains("year")
+            || (token.kind == TokenKind::Number && token.text.len() > 2)
+    })
 }
 
 enum Form {
@@ -140,7 +175,7 @@ struct Conversion {
     form: Form,
     value: Span,
     is_date: bool,
-    /// Whether it is a cast to `date` in the standard's spelling.
+    /// Whether it is a cast or a literal of `date` in the standard's spelling.
     is_standard_date: bool,
 }
 
@@ -170,11 +205,21 @@ impl Conversion {
             _ => return None,
         };
         Some(Self {
-            is_standard_date: is_date && matches!(form, Form::Cast(_)) && name != "Date",
+            is_standard_date: is_date && !matches!(form, Form::Call(_)) && name != "Date",
             form,
             value,
             is_date,
         })
+    }
+
+    /// The token after it.
+    fn following(&self, outline: &Outline<'_>) -> usize {
+        match self.form {
+            // The bracket of `CAST` follows the type.
+            Form::Cast(name) => name + 1 + usize::from(self.value.end + 1 == name),
+            Form::Literal(name) => name + 2,
+            Form::Call(name) => outline.call_end(name),
+        }
     }
 
     fn widen(&self, rewriter: &mut Rewriter<'_>) {

@@ -13,7 +13,7 @@ use super::operands::{product_after, product_before, value_ending_at};
 use super::outline::{Outline, Span};
 use super::times::{Times, is_interval};
 use super::types::{self, base_type};
-use super::{Rewriter, refusal};
+use super::{Rewriter, integers, refusal};
 
 /// Functions that take a unit, a number and a time.
 #[rustfmt::skip]
@@ -102,6 +102,17 @@ pub(super) fn computed_counts(
         .collect()
 }
 
+/// Makes a count fail where it has a fraction. The error of a float, as in `1.1 * 3600`, is none.
+pub(super) fn require_whole(
+    rewriter: &mut Rewriter<'_>,
+    count: Span,
+    is_nullable: bool,
+) -> Result<(), EngineError> {
+    // A cast of a decimal would cut off the fraction.
+    (rewriter.edits).wrap(count.clone(), "round(toFloat64(", "), 6)");
+    integers::convert(rewriter, count, is_nullable)
+}
+
 /// The number in `time + number`, whose operator is at `index`.
 fn shift_of_time(rewriter: &Rewriter<'_>, times: &Times<'_>, index: usize) -> Option<Span> {
     let outline = rewriter.outline;
@@ -112,8 +123,10 @@ fn shift_of_time(rewriter: &Rewriter<'_>, times: &Times<'_>, index: usize) -> Op
         return None;
     }
 
-    let is_time =
-        |span: Span| is_clock(outline, span.start) || times.is_time(span, &rewriter.edits);
+    let is_time = |span: Span| {
+        let is_now = is_clock(outline, span.start) && outline.call_end(span.start) == span.end;
+        is_now || times.is_time(span, &rewriter.edits)
+    };
     let time = product_before(outline, index);
     let number = product_after(outline, index + 1);
     // In `a - time + 0.5`, the number is added to a difference.

@@ -44,6 +44,7 @@ mod repeats;
 mod set_operations;
 mod sources;
 mod statistics;
+mod strictness;
 mod strings;
 mod sums;
 mod tags;
@@ -64,7 +65,7 @@ pub use self::asof_keys::{AsofRemedy, asof_remedies};
 pub use self::copies::{TableCopy, name_copies};
 use self::corrections::{Correction, Rule};
 pub use self::corrections::{Corrections, faulty_corrections};
-pub use self::dates::may_narrow_times;
+pub use self::dates::first_narrow_time;
 pub use self::defaults::implied_settings;
 use self::edits::Edits;
 use self::outline::{Clause, Outline, Select, Span};
@@ -161,6 +162,10 @@ pub fn rewrite(
         dates::subtract_wide_dates(&mut rewriter);
     }
 
+    // ClickHouse would take a test for a missing tag for a constant, and ignore the type of a choice that depends on it.
+    let tested_names = tags::find(&rewriter);
+    let untyped_names = tags::rewrite(&mut rewriter, tested_names);
+
     // Each of these makes floats that the next must see.
     let roundings = decimals::rewrite(&mut rewriter);
     mixed_numbers::rewrite(&mut rewriter, statement)?;
@@ -168,13 +173,15 @@ pub fn rewrite(
     set_operations::tell_columns_apart(&mut rewriter);
 
     // These rules ask about the whole statement, so it must be valid by now.
-    tags::rewrite(&mut rewriter);
+    tags::rewrite(&mut rewriter, untyped_names);
     quantiles::rewrite(&mut rewriter);
     empty_groups::rewrite(&mut rewriter, statement);
     units::add_seconds_to_texts(&mut rewriter);
     let counts = fractions::computed_counts(&mut rewriter, &times);
     let tested_casts = nullable_casts::find(&mut rewriter, statement, circumstances.is_rehearsal);
     let string_calls = strings::calls_on_strings(&mut rewriter);
+    // A guard can make a statement valid, so it must be there before the next rules ask.
+    outer_nulls::rewrite(&mut rewriter)?;
     let query = rewriter.query(&rewriter.edits);
     correlated::refuse_lost_rows(&mut rewriter)?;
     repeats::rewrite(&mut rewriter, &query)?;
@@ -190,14 +197,11 @@ pub fn rewrite(
         nulls::quantify_comparison(&mut rewriter, index);
         windows::keep_null_keys_apart(&mut rewriter, index)?;
         correlated::supply_result_of_no_rows(&mut rewriter, &query, index)?;
-        outer_nulls::guard(&mut rewriter, index)?;
         for cast in tested_casts.get(&index).into_iter().flatten() {
             nullable_casts::test_for_null(&mut rewriter, cast)?;
         }
         if let Some((count, is_nullable)) = counts.get(&index) {
-            // A cast of a decimal would cut off the fraction.
-            rewriter.edits.wrap(count.clone(), "toFloat64(", ")");
-            integers::convert(&mut rewriter, count.clone(), *is_nullable)?;
+            fractions::require_whole(&mut rewriter, count.clone(), *is_nullable)?;
         }
     }
     check::refuse_faults(&mut rewriter)?;

@@ -214,7 +214,7 @@ pub(super) fn simple_case(outline: &Outline<'_>, index: usize) -> Option<(Span, 
 }
 
 /// What lies between the keywords of the `CASE` at `index`, beginning with its subject, which may be empty.
-fn case_parts(outline: &Outline<'_>, index: usize) -> Option<Vec<Span>> {
+pub(super) fn case_parts(outline: &Outline<'_>, index: usize) -> Option<Vec<Span>> {
     if !starts_case(outline, index) {
         return None;
     }

@@ -180,7 +180,7 @@ fn selected(outline: &Outline<'_>, query: Span, name: Option<&str>) -> Vec<Span>
 }
 
 /// The `SELECT`s of a query that are not in a clause of another one.
-fn sides<'a>(outline: &'a Outline<'a>, query: Span) -> impl Iterator<Item = &'a Select> {
+pub(super) fn sides<'a>(outline: &'a Outline<'a>, query: Span) -> impl Iterator<Item = &'a Select> {
     let mut inside: Vec<_> = (outline.selects.iter())
         .filter(|select| query.contains(&select.span().start))
         .collect();

@@ -3,64 +3,80 @@
 //! ClickHouse joins a subquery's results to the outer rows by those columns, so a row with a null gets no result. That
 //! is right if the subquery's condition rejects the null anyway. Any other subquery fails when it meets such a row.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use sql_protocol::{ColumnType, EngineError};
 use sql_syntax::quote_string;
 
 use super::Rewriter;
 use super::columns::query_at;
-use super::correlated::{BEFORE_TABLE, absorbs_null, outer_queries};
-use super::operands::conjuncts;
-use super::origins::{definitions, names_in};
+use super::correlated::{BEFORE_TABLE, outer_queries};
+use super::origins::{names_in, sides};
 use super::outline::{Clause, Outline, Select, Span};
-use super::sources::{Source, sources};
+use super::sources::sources;
+use super::strictness::{IsNull, rejects, stays_null};
 
-/// `open` is the bracket of the subquery.
-pub(super) fn guard(rewriter: &mut Rewriter<'_>, open: usize) -> Result<(), EngineError> {
+pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
     let outline = rewriter.outline;
-    let Some((outer, expression)) = subquery_at(outline, open) else {
-        return Ok(());
-    };
-    let inside = open + 1..outline.partner(open);
-    let mut tokens = inside.clone();
-    if !tokens.any(|index| tolerates_null(outline, index)) {
-        return Ok(());
+    for open in outline.outside_apply() {
+        if let Some((outer, expression)) = subquery_at(outline, open) {
+            for name in tolerated_nulls(rewriter, outer, open + 1..outline.partner(open))? {
+                guard(rewriter, expression.clone(), name)?;
+            }
+        }
     }
+    Ok(())
+}
 
-    let mut columns: BTreeMap<_, Vec<Span>> = BTreeMap::new();
-    for name in names_in(outline, inside.clone()) {
+fn guard(rewriter: &mut Rewriter<'_>, subquery: Span, name: Span) -> Result<(), EngineError> {
+    let column = rewriter.outline.tokens[name.end - 1].text;
+    let message = format!(
+        "a correlated subquery uses {column}, which is null in an outer row, and would then match nothing; leave such rows \
+         out in a subquery of the outer FROM, or replace the null there with a value that means the same, as in \
+         FROM (SELECT * REPLACE (coalesce({column}, 0) AS {column}) FROM …)"
+    );
+    let name = rewriter.copy(name)?;
+    let check = format!("][1 + throwIf(isNull({name}), {})]", quote_string(&message));
+    rewriter.edits.wrap(subquery, "[", &check);
+    Ok(())
+}
+
+/// A use of each outer column whose null would not leave the subquery `inside` without a result.
+fn tolerated_nulls(
+    rewriter: &mut Rewriter<'_>,
+    outer: &Select,
+    inside: Span,
+) -> Result<Vec<Span>, EngineError> {
+    let outline = rewriter.outline;
+    let spelling = |name: Span| Vec::from_iter(outline.tokens[name].iter().map(|it| it.value()));
+    let names = names_in(outline, inside.clone());
+
+    let mut tolerated = Vec::new();
+    let mut seen = BTreeSet::new();
+    for name in &names {
         let is_never_null = matches!(
             rewriter.column_type_in(outer, name.clone()),
             Some(ColumnType::Time | ColumnType::Tag)
         );
-        if !is_never_null && is_outer(rewriter, outer, &inside, &name)? {
-            columns
-                .entry(outline.column(name.clone()))
-                .or_default()
-                .push(name);
-        }
-    }
-
-    for (column, uses) in columns {
-        let is_rejected = |name: &Span| is_rejected_in(outline, &inside, name);
-        let stays_null =
-            |name: &Span| is_rejected(name) || is_plainly_selected(outline, &inside, name);
-        if uses.iter().any(is_rejected) || uses.iter().all(stays_null) {
+        let own_spelling = spelling(name.clone());
+        if is_never_null || seen.contains(&own_spelling) {
             continue;
         }
 
-        let column = column.unwrap_or_default();
-        let message = format!(
-            "a correlated subquery uses {column}, which is null in an outer row, and would then match nothing; replace the \
-             null in the outer FROM, as in FROM (SELECT * REPLACE (coalesce({column}, 0) AS {column}) FROM …), or leave \
-             such rows out there"
-        );
-        let name = rewriter.copy(uses[0].clone())?;
-        let check = format!("][1 + throwIf(isNull({name}), {})]", quote_string(&message));
-        rewriter.edits.wrap(expression.clone(), "[", &check);
+        let is_null = |other: Span| spelling(other) == own_spelling;
+        if has_no_rows(outline, inside.clone(), &is_null)
+            || selects_null(outline, &inside, &is_null)
+        {
+            seen.insert(own_spelling);
+        } else if rewriter
+            .outer_source(outer, &inside, name.clone())?
+            .is_some()
+        {
+            seen.insert(own_spelling);
+            tolerated.push(name.clone());
+        }
     }
-    Ok(())
+    Ok(tolerated)
 }
 
 /// The query that has a subquery in an expression at this bracket, and the subquery with its `EXISTS`.
@@ -83,100 +99,28 @@ fn subquery_at<'a>(outline: &'a Outline<'a>, open: usize) -> Option<(&'a Select,
     is_value.then(|| (outer, open..outline.partner(open) + 1))
 }
 
-/// Returns true if the token can make a condition true although a column in it is null.
-fn tolerates_null(outline: &Outline<'_>, index: usize) -> bool {
-    let is_null_safe_equality = (index..)
-        .zip("<=>".chars())
-        .all(|(i, c)| outline.is_symbol(i, c));
-    let is_harmless = outline.is_any_keyword(index, &["and", "count", "order"]);
-    (absorbs_null(outline, index) && !is_harmless)
-        || is_null_safe_equality
-        || outline.is_symbol(index, '?')
-        || outline.is_any_keyword(
-            index,
-            &["not", "exists", "assumenotnull", "union", "left", "full"],
-        )
-}
+/// Returns true if no row of the query's tables passes its conditions.
+fn has_no_rows(outline: &Outline<'_>, query: Span, is_null: IsNull<'_>) -> bool {
+    sides(outline, query).all(|select| {
+        let from = select.clause(Clause::From).unwrap_or_default();
+        let is_inner = !(outline.level(from.clone()))
+            .any(|index| outline.is_any_keyword(index, &["left", "right", "full"]));
+        let is_empty_source =
+            |span: Span| outline.starts_subquery(span.start) && has_no_rows(outline, span, is_null);
 
-/// Returns true if the name is that of a column of `outer`.
-fn is_outer(
-    rewriter: &mut Rewriter<'_>,
-    outer: &Select,
-    inside: &Span,
-    name: &Span,
-) -> Result<bool, EngineError> {
-    let outline = rewriter.outline;
-    let inner_sources: Vec<_> = (outline.selects.iter())
-        .filter(|select| {
-            inside.contains(&select.span().start) && select.span().contains(&name.start)
-        })
-        .flat_map(|select| sources(outline, select))
-        .collect();
-    let outer_sources = sources(outline, outer);
-    let is_table = inner_sources
-        .iter()
-        .any(|source| source.table.is_some() && source.span.contains(&name.start));
-    let Some(column) = outline.column(name.clone()).filter(|_| !is_table) else {
-        return Ok(false);
-    };
-
-    if name.len() > 1 {
-        let qualifier = outline.name(name.end - 3);
-        let is_named = |source: &Source<'_>| source.qualifier() == qualifier.as_deref();
-        return Ok(!inner_sources.iter().any(is_named) && outer_sources.iter().any(is_named));
-    }
-
-    let is_alias = outline.is_keyword(name.start - 1, "as")
-        || !definitions(outline, name.clone(), &column).is_empty();
-    if is_alias {
-        return Ok(false);
-    }
-    for source in inner_sources
-        .iter()
-        .filter(|it| !it.span.contains(&name.start))
-    {
-        if rewriter.has_column(source, &column)? != Some(false) {
-            return Ok(false);
-        }
-    }
-    for source in &outer_sources {
-        if rewriter.has_column(source, &column)? == Some(true) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
-
-/// The query in which the name stands, if all rows of the subquery come from it.
-fn feeding_query<'a>(outline: &'a Outline<'a>, inside: &Span, name: &Span) -> Option<&'a Select> {
-    let select = query_at(outline, name.start)?;
-    let is_nested = outer_queries(outline, select).any(|it| inside.contains(&it.span().start));
-    let has_other_rows = (inside.clone())
-        .any(|index| outline.is_any_keyword(index, &["union", "except"]))
-        || (select.scope != *inside
-            && (inside.clone())
-                .any(|index| outline.is_any_keyword(index, &["left", "right", "full"])));
-    (!is_nested && !has_other_rows).then_some(select)
-}
-
-/// Returns true if the name stands in a term of `WHERE` that a null makes false.
-fn is_rejected_in(outline: &Outline<'_>, inside: &Span, name: &Span) -> bool {
-    let select = feeding_query(outline, inside, name);
-    let condition = select.and_then(|select| select.clause(Clause::Where));
-    let terms = condition.map_or_else(Vec::new, |condition| conjuncts(outline, condition));
-
-    let Some(mut term) = terms.into_iter().find(|term| term.contains(&name.start)) else {
-        return false;
-    };
-    let is_not_null = term.len() == name.len() + 3 && outline.is_keyword(name.end + 1, "not");
-    is_not_null || !term.any(|index| tolerates_null(outline, index))
-}
-
-/// Returns true if the name stands in a selected value that a null makes null.
-fn is_plainly_selected(outline: &Outline<'_>, inside: &Span, name: &Span) -> bool {
-    let select = feeding_query(outline, inside, name).filter(|select| select.scope == *inside);
-    let list = select.and_then(|select| select.clause(Clause::Select));
-    list.is_some_and(|mut list| {
-        list.contains(&name.start) && !list.any(|index| tolerates_null(outline, index))
+        let mut conditions = select.clauses(&[Clause::Where, Clause::Having]);
+        conditions.any(|condition| rejects(outline, condition, is_null))
+            || (is_inner
+                && (sources(outline, select).into_iter()).any(|it| is_empty_source(it.span)))
     })
+}
+
+/// Returns true if the query's only value is null.
+fn selects_null(outline: &Outline<'_>, query: &Span, is_null: IsNull<'_>) -> bool {
+    let is_tested = outline.is_keyword(query.start.wrapping_sub(2), "exists");
+    let selects_it = |select: &Select| match &outline.items(select, Clause::Select)[..] {
+        [item] => stays_null(outline, item.expression.clone(), is_null),
+        _ => false,
+    };
+    !is_tested && sides(outline, query.clone()).all(selects_it)
 }

@@ -432,6 +432,13 @@ fn operand_positions(tokens: &[Token<'_>]) -> Vec<bool> {
             TokenKind::Symbol if token.is_symbol('*') => !is_operand,
             TokenKind::Symbol => !")]}".contains(token.text),
             _ if token.is_keyword("not") => is_operand,
+            // This ends `IS DISTINCT FROM`.
+            _ if token.is_keyword("from")
+                && index > 0
+                && tokens[index - 1].is_keyword("distinct") =>
+            {
+                true
+            }
             _ => {
                 is_any_keyword(token, &PREFIXES) || (!is_operand && is_any_keyword(token, &INFIXES))
             }

@@ -62,7 +62,9 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) {
             Some(name) if PLAIN_NUMBERS.contains(&name) => "ExactInclusive",
             Some(_) if combinators.contains("Array") => "Exact",
             Some(_) => {
-                rewriter.edits.wrap(value, "", ", 1");
+                // The weight must stay outside of what later rules put around the value.
+                let end = outline.tokens[value.end].text;
+                rewriter.edits.replace(value.end, &format!(", 1{end}"));
                 "ExactWeightedInterpolated"
             }
         };

@@ -2,10 +2,9 @@
 
 use super::Rewriter;
 use super::outline::{Outline, Span};
+use super::statistics::split_combinators;
 use super::types::{self, base_type};
 use crate::pushdown::partial_column_type;
-
-const FUNCTIONS: [&str; 5] = ["sum", "sumif", "sumdistinct", "sumornull", "sumifornull"];
 
 pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) {
     let outline = rewriter.outline;
@@ -13,9 +12,8 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) {
         .filter_map(|index| sum_at(outline, index))
         .unzip();
 
-    let open: Vec<_> = (values.iter().cloned())
-        .filter(|value| merged_type(outline, value).is_none())
-        .collect();
+    let mut open = values.clone();
+    open.retain(|value| merged_type(outline, value).is_none());
     let mut found = types::of_values(rewriter, &open, "Int64").into_iter();
 
     for (call, value) in calls.into_iter().zip(values) {
@@ -23,20 +21,30 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) {
             Some(data_type) => data_type.to_owned(),
             None => found.next().flatten().unwrap_or_default(),
         };
-        let widening = match base_type(&data_type) {
-            "Int64" => "toInt128(",
-            "UInt64" => "toUInt128(",
+        let element = data_type
+            .strip_prefix("Array(")
+            .and_then(|it| it.strip_suffix(')'));
+        let result_type = element.unwrap_or(&data_type);
+        let widening = match base_type(result_type) {
+            "Int64" => "toInt128",
+            "UInt64" => "toUInt128",
             _ => continue,
         };
 
-        rewriter.edits.wrap(value, widening, ")");
-        (rewriter.edits).wrap(call, "accurateCast(", &format!(", '{data_type}')"));
+        let before = match element {
+            Some(_) => format!("arrayMap(_n -> {widening}(_n), "),
+            None => format!("{widening}("),
+        };
+        rewriter.edits.wrap(value, &before, ")");
+        (rewriter.edits).wrap(call, "accurateCast(", &format!(", '{result_type}')"));
     }
 }
 
 /// The whole call at `index`, and the value that it adds up.
 fn sum_at(outline: &Outline<'_>, index: usize) -> Option<(Span, Span)> {
-    if !FUNCTIONS.contains(&outline.call(index)?.as_str()) {
+    outline.call(index)?;
+    let name = outline.tokens[index].value();
+    if !split_combinators(&name).0.eq_ignore_ascii_case("sum") {
         return None;
     }
 

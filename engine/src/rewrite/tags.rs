@@ -3,24 +3,47 @@
 //! An outer join or a total makes the type of a tag nullable. There, only that null counts, or an anti-join would also
 //! return the rows that match and lack the tag.
 
-use super::operands::{operand_before, operator_at};
+use super::operands::{alternatives, operand_before, operator_at, value_starting_at};
 use super::origins::origins;
 use super::outline::{Outline, Span};
 use super::{Rewriter, types};
 
-pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) {
+/// The names that are tested for null, and may stand for a tag.
+pub(super) fn find(rewriter: &Rewriter<'_>) -> Vec<Span> {
     let outline = rewriter.outline;
-    let names: Vec<_> = (outline.outside_apply().into_iter())
+    let mut values: Vec<_> = (outline.outside_apply().into_iter())
         .flat_map(|index| tested_for_null(outline, index))
-        .filter(|value| outline.column(value.clone()).is_some() && may_be_tag(rewriter, value))
         .collect();
 
-    let found = types::of_values(rewriter, &names, "^String");
-    for (name, data_type) in names.into_iter().zip(found) {
-        if data_type.as_deref() == Some("String") {
-            rewriter.edits.wrap(name, "nullIf(", ", '')");
+    let mut names = Vec::new();
+    while let Some(value) = values.pop() {
+        let value = outline.without_brackets(value);
+        if outline.column(value.clone()).is_some() {
+            names.extend(Some(value).filter(|name| may_be_tag(rewriter, name)));
+        } else if outline.is_keyword(value.start + 3, "identifier") {
+            let name = rewriter.literal_text(value.clone());
+            names.extend(name.filter(|it| rewriter.is_tag_name(it)).map(|_| value));
+        } else if outline.is_any_keyword(value.start, &["case", "if", "multiif"])
+            && value_starting_at(outline, value.start) == value
+        {
+            values.extend(alternatives(outline, value.start));
         }
     }
+    names
+}
+
+/// Returns the names whose types are unknown, because the statement is not valid yet.
+pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, names: Vec<Span>) -> Vec<Span> {
+    let found = types::of_values(rewriter, &names, "String");
+    let mut untyped = Vec::new();
+    for (name, data_type) in names.into_iter().zip(found) {
+        match data_type.as_deref() {
+            Some("String") => rewriter.edits.wrap(name, "nullIf(", ", '')"),
+            Some(_) => {}
+            None => untyped.push(name),
+        }
+    }
+    untyped
 }
 
 /// The values of which the operator or function at `index` asks whether they are null.

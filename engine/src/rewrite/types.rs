@@ -12,7 +12,6 @@ use sql_protocol::ColumnType;
 use sql_syntax::quote_string;
 
 use super::edits::Edits;
-use super::names::is_matcher;
 use super::outline::Span;
 use super::{Analyzer, COPIED_BYTES_MAX, QUESTIONS_MAX, Rewriter};
 use crate::schema::sql_type;
@@ -83,9 +82,8 @@ pub(super) fn of_values(
     };
     let mut found: Vec<_> = values.iter().map(known).collect();
 
-    let outline = rewriter.outline;
     let open: Vec<_> = (0..values.len())
-        .filter(|&it| found[it].is_none() && !is_matcher(outline, values[it].clone()))
+        .filter(|&it| found[it].is_none())
         .collect();
     let probes: Vec<_> = open.iter().map(|&it| vec![values[it].clone()]).collect();
     inspect(rewriter, &probes, wanted, |_, number, types| {

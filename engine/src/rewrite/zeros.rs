@@ -18,7 +18,9 @@ const FUNCTIONS: [&str; 12] = [
 ];
 /// A statement can have a key only if it has one of these.
 #[rustfmt::skip]
-const BEFORE_KEYS: [&str; 7] = ["by", "distinct", "in", "join", "union", "except", "intersect"];
+const BEFORE_KEYS: [&str; 13] = [
+    "by", "distinct", "in", "any", "some", "all", "join", "union", "except", "intersect", "case", "transform", "has",
+];
 
 pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) {
     let outline = rewriter.outline;

@@ -341,15 +341,19 @@ impl Executor {
         run: &Run,
         plan: &ScanPlan,
     ) -> Result<bool, EngineError> {
-        if !statement.is_standard || !rewrite::may_narrow_times(statement.body) {
+        let first_ns = rewrite::first_narrow_time(statement, &run.parameters);
+        let Some(first_ns) = first_ns.filter(|_| statement.is_standard) else {
             return Ok(false);
-        }
+        };
 
         let mut tables: Vec<_> = plan.tables.keys().copied().collect();
         if tables.is_empty() {
             tables = named_tables(self.catalog.tables(), statement.body, &run.parameters);
         }
-        for request in tables.into_iter().filter_map(|id| plan.distant_rows(id)) {
+        for request in tables
+            .into_iter()
+            .filter_map(|id| plan.distant_rows(id, first_ns))
+        {
             let estimate = self.control.estimate_rows(request).map_err(scan_error)?;
             if estimate.rows > 0 {
                 return Ok(true);
@@ -466,6 +470,8 @@ impl Executor {
         let explained = error::explain_cause(error, &self.start);
         let asof_advice = error::advice_on_asof_join(&explained, &run.text);
 
+        let is_about_times = error::is_type_error(&explained) && explained.message.contains("Date");
+
         let EngineError { code, mut message } = explained;
         message = message.replace(&format!(" {}", output::clause(&run.format)), "");
         if let Ok(directory) = std::env::current_dir() {
@@ -473,6 +479,9 @@ impl Executor {
         }
         if let Some(advice) = asof_advice {
             message = format!("{message}; {advice}");
+        }
+        if self.has_distant_points && is_about_times {
+            message = format!("{message}; {}", error::WIDE_TIMES_ADVICE);
         }
         if code == code::MEMORY_LIMIT_EXCEEDED && rewrite::has_exact_quantile(&run.text) {
             message = format!("{message}; {}", error::QUANTILE_MEMORY_ADVICE);

@@ -34,6 +34,12 @@ fn alias_hides_no_column(databases: &Databases) {
         "SELECT v * 2 AS v, v AS raw, v + 1 AS next FROM m ORDER BY id",
         "SELECT depth AS target, target AS depth FROM m WHERE depth > target ORDER BY id",
         "SELECT host, avg(v) AS v, max(v) AS peak, sum(id) AS id FROM m WHERE v > 9 AND id < 50 GROUP BY host ORDER BY host",
+        "SELECT avg(v) AS v, count(v), count(v) FILTER (WHERE id > 9) FROM m",
+        "SELECT depth + 1 AS depth, (depth + 1) * 2 AS twice FROM m GROUP BY depth + 1 ORDER BY 1",
+        "SELECT id * 2 AS id FROM m ORDER BY abs(id - 20), time",
+        "SELECT depth * 9 AS depth FROM m WHERE EXISTS (SELECT 1 FROM alarm WHERE level < depth) ORDER BY id",
+        "SELECT coalesce(host, 'all') AS host, count(*) FROM alarm GROUP BY ROLLUP (host) ORDER BY host",
+        "SELECT id * 2 AS id, extract(epoch FROM time + INTERVAL (id) HOUR) FROM burst WHERE 1 IS DISTINCT FROM id ORDER BY 1",
         "SELECT upper(host) AS host FROM m WHERE host = 'a' ORDER BY id",
         "SELECT 0 AS depth, id FROM m WHERE depth > 5 ORDER BY id",
         "SELECT -id AS id, sum(id) OVER (ORDER BY time) AS total FROM m ORDER BY time",
@@ -44,6 +50,11 @@ fn alias_hides_no_column(databases: &Databases) {
         r#"SELECT "a.b(" + 1 AS "a.b(" FROM (SELECT id AS "a.b(" FROM m) WHERE "a.b(" < 2 ORDER BY 1"#,
         "SELECT hour + 1 AS hour FROM (SELECT time, id AS hour FROM m) WHERE extract(hour FROM time) < 3 AND hour < 9 ORDER BY 1",
     ]);
+
+    databases.assert_refused(
+        "GROUP BY",
+        &["SELECT id * 2 AS id, id AS raw FROM m GROUP BY id"],
+    );
 
     let twice = databases.sql.with("format", "csv");
     let reply = twice.send("SELECT id * 2 AS id, id FROM burst WHERE id = 3");
@@ -58,6 +69,10 @@ fn alias_with_a_new_name_or_as_a_key_still_counts(databases: &Databases) {
         "SELECT extract(day FROM time + INTERVAL 1 day) AS day FROM (SELECT * FROM m) WHERE day > 2 ORDER BY id",
     ]);
     databases.assert_equivalent(&[
+        (
+            "SELECT arrayJoin(a) AS a FROM (SELECT [1, 2] AS a) WHERE a = 1",
+            "SELECT 1",
+        ),
         (
             "SELECT id % 3 AS id, max(v) AS v FROM m GROUP BY id HAVING v > 1 ORDER BY id",
             "SELECT id % 3, max(v) FROM m GROUP BY 1 HAVING max(v) > 1 ORDER BY 1",
@@ -84,6 +99,7 @@ fn missing_tag_is_null_where_a_statement_asks_about_null(databases: &Databases) 
         "WITH c AS (SELECT * FROM m) SELECT c.id FROM c, burst WHERE c.city IS NULL AND burst.id = 0 ORDER BY 1",
         "SELECT host IS NULL, count(*) FROM m GROUP BY host ORDER BY 1, 2",
         "SELECT count(city) FROM m WHERE host IS NOT NULL GROUP BY ROLLUP (host) ORDER BY 1",
+        "SELECT count(DISTINCT CASE WHEN id > 0 THEN host END) FROM m",
         "SELECT count(host) FROM (SELECT '' AS host FROM m)",
     ]);
     databases.assert_names_stay(&[
@@ -106,6 +122,10 @@ fn missing_tag_is_empty_and_differs_from_the_null_of_a_join_or_a_total(databases
             "SELECT count(*) FROM m",
         ),
     ]);
+    let placeholders = databases.sql.with("param_t", "m").with("param_c", "city");
+    let statement = "SELECT count(*) FROM {t:Identifier} WHERE {c:Identifier} IS NULL";
+    assert_eq!(placeholders.value(statement), 2);
+
     let comparison = "SELECT count(*) FROM m WHERE host = city IS NULL";
     assert_eq!(databases.sql.rows(comparison), json!([[0]]));
 }

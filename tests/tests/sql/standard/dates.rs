@@ -66,6 +66,19 @@ fn distant_point_keeps_its_date_and_its_time_bucket(databases: &Databases) {
         json!(["Date", "DateTime('UTC')"])
     );
 
+    let frame = |condition: &str| {
+        format!(
+            "SELECT count(*) OVER (ORDER BY toDateTime(time) RANGE 1 PRECEDING) FROM m WHERE {condition} LIMIT 1"
+        )
+    };
+    let advice = "time BETWEEN '1970-02-01' AND '2105-01-01'";
+    databases.assert_refused(advice, &[&frame("true")]);
+    assert_eq!(databases.sql.value(&frame(advice)), 1);
+
+    databases.sql.write("unset v=1 0");
+    let local_date = "SELECT toDate(time, 'America/New_York') FROM unset";
+    assert_eq!(databases.sql.value(local_date), "1969-12-31");
+
     compact(&databases.node);
     databases.assert_same(&[dates]);
 }
@@ -80,6 +93,7 @@ fn distant_literal_or_text_keeps_its_date(databases: &Databases) {
         "SELECT (DATE '1861-03-05')::text, '1899-12-31'::date::text",
         "SELECT note::date::text FROM m WHERE host = 'born' AND time = '2026-01-01'",
         "SELECT DATE '2026-01-01' - note::date FROM m WHERE host = 'born' AND time = '2026-01-01'",
+        "SELECT (time - INTERVAL 30000 DAY)::date::text, (DATE '1975-01-01' - INTERVAL 10 YEAR)::date::text FROM burst",
         "SELECT (time - INTERVAL 70 YEAR)::date::text FROM burst",
     ]);
 }
@@ -146,6 +160,10 @@ fn computed_length_with_a_fraction_is_refused(databases: &Databases) {
             seconds("to_hours(depth * 0 + 1)"),
         ),
     ]);
+
+    let inexact =
+        "SELECT toInt64(toDateTime(0) + toIntervalSecond(0.7 * 86400)), now()::int - 0.5 > 0";
+    assert_eq!(databases.sql.rows(inexact), json!([[60480, 1]]));
 
     let parameter = databases.sql.with("param_hours", "1.5");
     let statement = "SELECT toInt64(toDateTime(0) + toIntervalHour({hours:Float64}))";

@@ -186,6 +186,8 @@ fn correlated_subquery_that_needs_an_outer_null_is_refused_and_its_advice_works(
         "(SELECT max(level) FROM alarm WHERE level > coalesce(depth, 0))",
         "(SELECT max(level) FROM alarm WHERE level = p.depth OR level < 5)",
         "NOT EXISTS (SELECT 1 FROM alarm WHERE level > ifNull(p.depth, 0))",
+        "EXISTS (SELECT 1 FROM alarm WHERE level IS NOT DISTINCT FROM p.depth)",
+        "EXISTS (SELECT 1 FROM alarm WHERE level NOT BETWEEN p.depth AND 5)",
     ];
     for subquery in needing_null {
         let from =
@@ -197,7 +199,20 @@ fn correlated_subquery_that_needs_an_outer_null_is_refused_and_its_advice_works(
         ]);
     }
 
+    for rejecting_null in [
+        "coalesce(level, 0) > p.depth",
+        "level > p.depth OR id > abs(p.depth)",
+        "p.depth NOT BETWEEN id AND level",
+        "NOT (p.depth > CASE WHEN host = 'a' THEN 1 ELSE greatest(level, 5) END)",
+    ] {
+        let subquery = format!("SELECT 1 FROM alarm WHERE {rejecting_null}");
+        databases.assert_same(&[&format!(
+            "SELECT count(*) FROM m AS p WHERE EXISTS ({subquery})"
+        )]);
+    }
+
     databases.assert_same(&[
+        "SELECT id, (SELECT count(*) FROM alarm WHERE level > coalesce(p.depth, 0)) FROM m AS p WHERE depth < 9 ORDER BY id",
         "SELECT id, depth, (SELECT count(*) FROM alarm WHERE level > p.depth AND (host = 'a' OR level IS NULL)) FROM m AS p ORDER BY id",
         "SELECT id, depth FROM m WHERE NOT EXISTS (SELECT 1 FROM alarm WHERE level = depth AND coalesce(id, 0) > 1) ORDER BY id",
     ]);
@@ -214,6 +229,7 @@ fn correlated_aggregate_whose_row_would_be_lost_is_refused(databases: &Databases
         ],
     );
     databases.assert_same(&[
+        &format!("SELECT count(*) FROM m WHERE EXISTS (SELECT 1 FROM (SELECT max(level) AS n {alarms}) WHERE n > 2)"),
         &format!("SELECT id, host FROM m WHERE (SELECT count(*) {alarms}) = 0 ORDER BY id"),
         &format!("SELECT id, host FROM m WHERE EXISTS (SELECT 1 {alarms} HAVING count(*) > 1) ORDER BY id"),
         &format!("SELECT id, host, (SELECT min(n) FROM (SELECT max(level) AS n {alarms})) FROM m ORDER BY id"),

@@ -49,7 +49,7 @@ fn quantile_uses_all_rows(databases: &Databases) {
     let window = format!("SELECT median(n) OVER () FROM {MANY} LIMIT 1");
     assert_eq!(databases.sql.value(&window), 10000.5);
     databases
-        .assert_same(&["SELECT median(v), median(depth), extract(epoch FROM median(time)) FROM m"]);
+        .assert_same(&["SELECT median(v), median(depth), extract(epoch FROM median(time)), median(depth::numeric(10, 2)) FROM m"]);
     databases.assert_names_stay(&["SELECT median(v), median(time), quantile(0.9)(v + 1) FROM m"]);
 }
 
@@ -89,6 +89,9 @@ fn negative_zero_is_the_same_key_as_zero(databases: &Databases) {
         &format!("SELECT count(DISTINCT v), count(DISTINCT v * 0), count(DISTINCT v % 5) FROM {cold}"),
         &format!("SELECT id FROM {cold} WHERE trunc(v) IN (0, 7) AND -v IN (SELECT v FROM {cold}) ORDER BY 1"),
         &format!("SELECT count(*) FROM {cold} a JOIN {cold} b ON round(a.v) = b.v"),
+        &format!("SELECT CASE round(v) WHEN 0 THEN 1 WHEN 1 THEN 2 END FROM {cold} ORDER BY id"),
+        &format!("SELECT count(*) OVER (PARTITION BY round(v)) FROM {cold} ORDER BY id"),
+        &format!("SELECT count(*) FROM {cold} WHERE round(v) = ANY (SELECT 0.0::float)"),
         &format!("SELECT round(v) FROM {cold} EXCEPT SELECT 0.0"),
         "SELECT round(depth), -id * id, count(*) FROM m WHERE v IN (0, 1) GROUP BY 1, 2 ORDER BY 2",
     ]);
@@ -132,6 +135,7 @@ fn sum_beyond_64_bits_is_refused_and_its_advice_works(databases: &Databases) {
             &format!("SELECT sum({large}) FROM m"),
             &format!("SELECT host FROM m GROUP BY host HAVING sumIf(-{large}, id > 0) < 0"),
             &format!("SELECT sum(n) OVER (ORDER BY time) FROM (SELECT time, {large} AS n FROM m)"),
+            &format!("SELECT sumArray([{large}]) FROM m"),
             "SELECT sum(DISTINCT bitNot(number)) FROM numbers(2)",
         ],
     );
