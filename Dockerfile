@@ -5,11 +5,20 @@
 #   docker build --build-arg PGO=1 .              the same with profile-guided optimization, as for a release
 #   docker build --build-arg BINARIES=prebuilt .  takes what `make dist` made
 ARG BASE_IMAGE=debian:bookworm-slim
-ARG BUILD_IMAGE=rust:1.95-bookworm
+ARG BUILD_IMAGE=rust:1.100-bookworm
+ARG NODE_IMAGE=node:26-bookworm-slim
 # Where the programs come from: `compiled` or `prebuilt`.
 ARG BINARIES=compiled
 
-FROM ${BUILD_IMAGE} AS compiled
+FROM ${NODE_IMAGE} AS node
+
+# Rust, and Node.js for the console. A release builds its packages in this stage too.
+FROM ${BUILD_IMAGE} AS toolchain
+COPY --from=node /usr/local/bin/node /usr/local/bin/
+COPY --from=node /usr/local/lib/node_modules/npm /usr/local/lib/node_modules/npm
+RUN ln -s ../lib/node_modules/npm/bin/npm-cli.js /usr/local/bin/npm
+
+FROM toolchain AS compiled
 ARG PGO=0
 ARG SKIP_DISK_CHECK
 ARG HYPERBYTEDB_COMMIT

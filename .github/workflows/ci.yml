@@ -41,6 +41,8 @@ jobs:
             ${{ env.CI_HOME }}/.cache/hyperbytedb
           key: ci-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'scripts/setup', 'scripts/rocksdb', 'scripts/lib/*', 'rust-toolchain.toml') }}
           restore-keys: ci-${{ runner.os }}-
+      - name: Install Node.js where root finds it
+        run: docker run --rm --volume /usr/local:/host node:26-bookworm-slim cp -a /usr/local/bin /usr/local/lib /host
       # Tests of packages, containers and network faults need root. The others run as root without its powers, and can
       # then use only what root owns.
       - name: Give the clone and a home directory to root

@@ -29,9 +29,10 @@ jobs:
       # or a newer one.
       - name: Build
         run: |
+          docker build --target toolchain --tag toolchain .
           docker run --rm --volume "$PWD:/src" --workdir /src \
               --env SOURCE_DATE_EPOCH="$(git log -1 --format=%ct)" --env HYPERBYTEDB_COMMIT="$(scripts/commit)" \
-              rust:1.95-bookworm make package tarball sbom PGO=1
+              toolchain make package tarball sbom PGO=1
       - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
         with:
           name: ${{ matrix.runner }}

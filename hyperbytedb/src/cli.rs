@@ -153,7 +153,7 @@ fn parse() -> Result<Arguments, CommandError> {
 fn exit_with(error: &clap::Error) -> ! {
     match error.print() {
         Err(cause) if !error.use_stderr() && cause.kind() != std::io::ErrorKind::BrokenPipe => {
-            fail(&format!("the output could not be written: {cause}"));
+            let _failed = fail(&format!("the output could not be written: {cause}"));
             std::process::exit(1)
         }
         _ => std::process::exit(error.exit_code()),
@@ -194,7 +194,6 @@ fn redact_secrets(mut error: clap::Error) -> clap::Error {
 }
 
 /// Runs the command given on the command line.
-#[must_use]
 pub fn run() -> ExitCode {
     if let Err(error) = influxdb_volume::end_with_parent() {
         return fail(&error);

@@ -49,7 +49,8 @@ find_faketime() {
     [ -n "$found" ] && echo "$found"
 }
 
-MIN_NODE=18
+# The distributions' own packages are older, so apt is not asked for it.
+MIN_NODE=26
 # shellcheck disable=SC2034 # The scripts that source this file use it.
 NODE_REMEDY="install Node.js $MIN_NODE or newer, with npm"
 
@@ -77,8 +78,6 @@ find_build_packages() {
     want pkg-config
     want libssl-dev has_openssl_headers
     have curl || WANTED+=(curl ca-certificates)
-    # Bundles the console.
-    want npm
     if [ -n "$CROSS" ]; then
         want "g++-${CROSS//_/-}" have "$CROSS-g++"
         need qemu-user have "${EMULATOR[0]}"
@@ -149,7 +148,6 @@ find_root_test_packages() {
 find_linter_packages() {
     need git
     need shellcheck
-    have npm || WANTED+=(npm ca-certificates)
     need python3-venv has_venv
     has_venv 2>/dev/null || WANTED+=(ca-certificates)
 }

@@ -1,10 +1,8 @@
 //! An HTTP client that accepts any certificate.
 
 use std::io::Read;
-use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::crypto::ring;
 use serde_json::Value;
 use ureq::http::{HeaderMap, Request};
 use ureq::tls::TlsConfig;
@@ -42,7 +40,7 @@ impl Client {
     pub fn with_timeout(url: &str, timeout: Duration) -> Self {
         let tls = TlsConfig::builder()
             .disable_verification(true)
-            .unversioned_rustls_crypto_provider(Arc::new(ring::default_provider()));
+            .unversioned_rustls_crypto_provider(crate::https::crypto_provider());
         let config = Agent::config_builder()
             .http_status_as_error(false)
             .tls_config(tls.build())

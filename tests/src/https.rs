@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
 
-use rustls::crypto::ring;
+use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
@@ -246,7 +246,7 @@ impl HttpsClient {
         let mut roots = RootCertStore::empty();
         let root = CertificateDer::from_pem_file(&authority.certificate).expect("a certificate");
         roots.add(root).expect("an authority");
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let builder = ClientConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()
             .expect("versions of TLS")
             .with_root_certificates(roots);
@@ -309,4 +309,9 @@ impl HttpsClient {
         let certificate = chain.first().map(|certificate| certificate.to_vec());
         Ok((RawConnection::new(stream), certificate.unwrap_or_default()))
     }
+}
+
+#[expect(deprecated, reason = "the programs use ring too")]
+pub(crate) fn crypto_provider() -> Arc<CryptoProvider> {
+    ring::default_provider().into()
 }

@@ -3,6 +3,9 @@
 //!
 //! Functions panic on failure, because they are only used in tests.
 
+// It is a dependency only for its features; see Cargo.toml.
+use rand_features as _;
+
 pub mod advice;
 pub mod binary;
 pub mod bucket_snapshot;

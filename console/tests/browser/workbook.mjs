@@ -1,5 +1,5 @@
 // Builds Excel workbooks for the tests of the Write page.
-import { gzipSync } from 'node:zlib'
+import { crc32 } from 'node:zlib'
 
 /** Little-endian numbers, each given with its size in bytes. */
 function numbers(...fields) {
@@ -18,8 +18,7 @@ function zip(files) {
   let directory = Buffer.alloc(0)
   for (const [name, text] of files) {
     const content = Buffer.from(text)
-    // Node.js 18 has no function for CRC-32, but gzip ends with that checksum.
-    const checksum = gzipSync(content).subarray(-8, -4)
+    const checksum = numbers([crc32(content), 4])
     const sizes = numbers([content.length, 4], [content.length, 4], [name.length, 2], [0, 2])
     const header = Buffer.concat([numbers([20, 2], [0, 6], [33, 2]), checksum, sizes])
     const place = numbers([0, 6], [0, 4], [body.length, 4])

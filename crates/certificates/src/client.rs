@@ -1,10 +1,8 @@
 //! TLS for connections to other processes.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use rustls::ClientConfig;
-use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::files::{PemContents, TlsError};
@@ -78,7 +76,7 @@ impl ClientTlsFiles {
         {
             trusted.extend(chain.iter().cloned());
         }
-        let provider = Arc::new(ring::default_provider());
+        let provider = crate::crypto_provider();
         let verifier = server_verifier(trusted, provider.clone());
         let verifier = verifier.map_err(|error| TlsError::invalid_content(&path, error))?;
         let builder = ClientConfig::builder_with_provider(provider)

@@ -22,3 +22,12 @@ pub use problem::{CertificateProblem, UnsupportedCertificate};
 pub use reload::{Reloadable, ignore_hangups};
 pub use server::ServerTlsFiles;
 pub use trust::accept_any_certificate;
+
+/// The cryptography of every TLS connection.
+#[expect(
+    deprecated,
+    reason = "rustls prefers aws-lc-rs for its post-quantum key exchange, but ring builds in seconds"
+)]
+fn crypto_provider() -> std::sync::Arc<rustls::crypto::CryptoProvider> {
+    rustls::crypto::ring::default_provider().into()
+}

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use rustls::crypto::ring;
 use rustls::server::{ServerConfig, WebPkiClientVerifier};
 
 use crate::expiry::CertificateExpiry;
@@ -39,7 +38,7 @@ impl ServerTlsFiles {
     pub fn config(&self, contents: &PemContents) -> Result<Arc<ServerConfig>, TlsError> {
         let chain = contents.certificates(&self.certificates)?;
         let key = contents.private_key(&self.key)?;
-        let provider = Arc::new(ring::default_provider());
+        let provider = crate::crypto_provider();
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_safe_default_protocol_versions()
             .map_err(|error| TlsError::invalid_content(&self.certificates, error))?;

@@ -125,7 +125,7 @@ mod tests {
 
     #[test]
     fn unknown_certificate_is_accepted_only_on_request() {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = crate::crypto_provider();
         let accepts = |verifier: &dyn ServerCertVerifier| {
             let certificate = CertificateDer::from(vec![1, 2, 3]);
             let name = ServerName::try_from("example.test").unwrap();

@@ -7,7 +7,7 @@ fn cluster(text: &str) -> Cluster {
 }
 
 fn error_keys(errors: &[String]) -> Vec<&str> {
-    let key_length = |message: &String| message.find(": ").map_or(0, |end| end);
+    let key_length = |message: &String| message.find(": ").unwrap_or(0);
     errors
         .iter()
         .map(|message| &message[..key_length(message)])

@@ -84,12 +84,12 @@ async fn propose_and_wait(
     request.check()?;
     let deadline = Instant::now() + PROPOSAL_TIMEOUT;
     let result = commit_with_retry(node, &request, deadline).await?;
-    wait_applied_locally(node, result.index, deadline).await.map_err(|()| {
-        ClusterError::new(
+    if !wait_applied_locally(node, result.index, deadline).await {
+        return Err(ClusterError::new(
             ErrorCode::OutcomeUnknown,
             "the change is committed, but the database of this node has not applied it within 10 s",
-        )
-    })?;
+        ));
+    }
     let mut not_applied = Vec::new();
     if request.everywhere && result.code.is_empty() {
         not_applied = wait_applied_on_peers(node, result.index, deadline).await;
@@ -397,17 +397,11 @@ async fn pass_handover<'a>(
     Ok(pass)
 }
 
-/// Waits until the database of this node has applied an index.
-///
-/// # Errors
-/// When the deadline passes.
-pub async fn wait_applied_locally(node: &Node, index: u64, deadline: Instant) -> Result<(), ()> {
+/// Waits until the database of this node has applied an index. Returns false if the deadline passes first.
+pub async fn wait_applied_locally(node: &Node, index: u64, deadline: Instant) -> bool {
     let mut applied = node.raft.applied.subscribe();
     let reached = applied.wait_for(|applied| *applied >= index);
-    match tokio::time::timeout_at(deadline, reached).await {
-        Ok(Ok(_)) => Ok(()),
-        _ => Err(()),
-    }
+    matches!(tokio::time::timeout_at(deadline, reached).await, Ok(Ok(_)))
 }
 
 #[cfg(test)]

@@ -271,7 +271,7 @@ impl Peer for PeerService {
         let timeout = Duration::from_millis(message.timeout_ms.min(MAX_WAIT_MS));
         let deadline = tokio::time::Instant::now() + timeout;
         // On timeout, the response carries the index reached so far.
-        let _timeout = propose::wait_applied_locally(&self.node, message.index, deadline).await;
+        propose::wait_applied_locally(&self.node, message.index, deadline).await;
         let applied = *self.node.raft.applied.borrow();
         Ok(Response::new(WaitAppliedResponse { applied }))
     }

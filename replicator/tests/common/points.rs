@@ -167,7 +167,7 @@ pub fn encode(points: impl Iterator<Item = (PointKey, VersionedValue)>) -> Vec<u
 pub fn decode(payload: &[u8]) -> Vec<(PointKey, VersionedValue)> {
     let points = payload.strip_prefix(PAYLOAD_PREFIX).unwrap_or_default();
     let number = |bytes: &[u8]| u64::from_le_bytes(bytes.try_into().unwrap());
-    let point = |bytes: &[u8]| {
+    let point = |bytes: &[u8; POINT_BYTES]| {
         let key = PointKey {
             series: bytes[0],
             hour: bytes[1],
@@ -179,5 +179,5 @@ pub fn decode(payload: &[u8]) -> Vec<(PointKey, VersionedValue)> {
         };
         (key, value)
     };
-    points.chunks_exact(POINT_BYTES).map(point).collect()
+    points.as_chunks().0.iter().map(point).collect()
 }

@@ -244,9 +244,9 @@ fn lost_file_and_flipped_bit_are_repaired() {
     let query = "SELECT count(v), sum(v), sum(w) FROM m GROUP BY h";
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(20_000));
     let expected = cluster.client(0).query("d", query);
-    for index in 0..3 {
+    for node in &cluster.nodes {
         wait::until("the points are in a file", RECOVERY_TIMEOUT, || {
-            let files = cluster.nodes[index].sandbox.data_files(".parquet");
+            let files = node.sandbox.data_files(".parquet");
             (!files.is_empty()).then_some(())
         });
     }

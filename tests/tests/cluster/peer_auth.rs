@@ -99,7 +99,7 @@ fn check_ports(settings: Settings, is_peer: fn(Caller) -> bool) {
 
     let sensor = authority.issue(directory.path(), "sensor", FASTEST_KEY_KIND);
     for has_certificate in [false, true] {
-        let certificate = Some(&sensor).filter(|_| has_certificate);
+        let certificate = has_certificate.then_some(&sensor);
         let replicator = HttpsClient::new(&node.replicator_address, &authority, certificate);
         for path in ["/health", "/metrics"] {
             assert_eq!(replicator.send("GET", path, &[], "").unwrap().status, 200);

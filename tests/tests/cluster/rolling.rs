@@ -35,9 +35,9 @@ pub fn restart(node: &mut ClusterNode, change: impl FnOnce(&mut ClusterNode)) {
 fn wait_equal_succeeds_under_writes_unless_a_node_holds_some_back() {
     let mut cluster = start_with_points(Cluster::new(3));
     let writers = start_writers(&cluster, 0);
-    for index in 0..3 {
-        restart(&mut cluster.nodes[index], |_| {});
-        cluster.nodes[index].run(WAIT_EQUAL);
+    for node in &mut cluster.nodes {
+        restart(node, |_| {});
+        node.run(WAIT_EQUAL);
     }
     cluster.nodes[2].kill_replicator();
     cluster.client(2).write("d", "held v=1 1");

@@ -28,7 +28,7 @@ fn build_on_a_complete_system_has_all_parts() {
 
 #[test]
 fn build_without_an_optional_tool_ends_with_the_remedy_and_packages_are_refused() {
-    let no_console = "This build has no console. Remedy: install Node.js 18 or newer";
+    let no_console = "This build has no console. Remedy: install Node.js 26 or newer";
     let no_packages = "This build has no console. Remedy: its npm packages could not be fetched";
     let no_bundle = "This build has no console. Remedy: it could not be bundled";
     let no_sql = "This build has no SQL. Remedy: install pkg-config and OpenSSL's headers";
@@ -36,7 +36,7 @@ fn build_without_an_optional_tool_ends_with_the_remedy_and_packages_are_refused(
     let cases = [
         ("npm", None, no_console),
         ("node", None, no_console),
-        ("node", Some("echo v12.22.9"), no_console),
+        ("node", Some("echo v24.11.0"), no_console),
         ("node", Some("exit 139"), no_console),
         ("npm", Some("exit 1"), no_packages),
         ("npm", Some(r#"[ "$1" != run ]"#), no_bundle),
@@ -104,18 +104,18 @@ fn console_of_older_sources_is_not_built_in() {
 #[test]
 fn failed_update_and_unknown_package_do_not_stop_the_other_packages() {
     let system = System::complete();
-    system.remove(&["npm", "clang", "curl"]);
+    system.remove(&["pkg-config", "clang", "curl"]);
     system.replace("apt-cache", "");
     system.replace(
         "apt-get",
-        r#"case "$*" in update* | *npm*) exit 100 ;; esac"#,
+        r#"case "$*" in update* | *pkg-config*) exit 100 ;; esac"#,
     );
 
     let build = system.run("make build");
     assert!(build.succeeded, "{build:#?}");
     let installation = "--no-upgrade clang curl ca-certificates\n";
     assert!(build.calls.contains(installation), "{build:#?}");
-    assert!(build.last_line().contains("has no console"), "{build:#?}");
+    assert!(build.last_line().contains("has no SQL"), "{build:#?}");
 
     let build = system.run("SKIP_APT=1 make build");
     assert!(build.succeeded, "{build:#?}");

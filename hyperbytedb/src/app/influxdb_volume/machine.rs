@@ -76,7 +76,6 @@ pub(super) fn has_taken_over() -> bool {
 
 impl TakeOverCommand {
     /// `config_file` is that of `--config`.
-    #[must_use]
     pub fn run(&self, config_file: Option<&Path>) -> ExitCode {
         match self.execute(config_file) {
             Ok(()) => ExitCode::SUCCESS,

@@ -69,7 +69,6 @@ fn parse_owner(text: &str) -> Result<Account, &'static str> {
 
 impl MigrateVolumeCommand {
     /// `config` is the configuration of the node that will use the result.
-    #[must_use]
     pub fn run(&self, config: &Config) -> ExitCode {
         let exit_code = |status: ExitStatus| {
             let code = status.code().and_then(|code| u8::try_from(code).ok());

@@ -18,7 +18,7 @@ pub const COMPRESSION_LEVEL: u8 = 2;
 
 /// Bodies below this size are not compressed. They fit in three packets, so compressing them takes longer than sending
 /// them.
-pub const MIN_COMPRESSED_BYTES: u16 = 4_096;
+pub const MIN_COMPRESSED_BYTES: u64 = 4_096;
 
 /// Compresses a successful response if the client accepts gzip. InfluxDB never compresses errors.
 #[must_use]

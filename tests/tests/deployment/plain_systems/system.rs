@@ -15,7 +15,7 @@ const STAND_INS: [(&str, &str); 14] = [
     ("c++", "echo __clang_major__ 12"),
     ("clang", ""),
     ("curl", "exit 7"),
-    ("node", "echo v18.0.0"),
+    ("node", "echo v26.0.0"),
     ("npm", "[ \"$1\" != run ] || touch out/index.html"),
     ("pkg-config", ""),
     ("id", "echo 0"),

@@ -35,9 +35,9 @@ pub fn visit_digests(table: &Table, visit: &mut dyn FnMut(usize, &FieldColumn, V
         for series_run in table.series_indexes.chunk_by(|a, b| a == b) {
             let series_index = series_run[0] as usize;
             let mut digest = ValueDigest::default();
-            for row in row..row + series_run.len() {
+            for (row, time) in (row..).zip(&table.times[row..row + series_run.len()]) {
                 if field.is_present(row) {
-                    let time = table.times[row].cast_unsigned();
+                    let time = time.cast_unsigned();
                     let value = value_bits(&field.values, row);
                     digest.add(ValueDigest {
                         values: 1,
@@ -64,11 +64,7 @@ fn value_bits(values: &Values, row: usize) -> u64 {
 }
 
 fn hash(parts: [u64; 4]) -> u128 {
-    let mut bytes = [0; 32];
-    for (slot, part) in bytes.chunks_exact_mut(8).zip(parts) {
-        slot.copy_from_slice(&part.to_le_bytes());
-    }
-    XxHash3_128::oneshot(&bytes)
+    XxHash3_128::oneshot(parts.map(u64::to_le_bytes).as_flattened())
 }
 
 #[cfg(test)]

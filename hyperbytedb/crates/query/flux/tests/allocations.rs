@@ -99,7 +99,7 @@ impl MemoryLimit for Limit {
     fn reserve(&self, bytes: usize) -> Result<()> {
         let add = |total| Some(total + bytes).filter(|total| *total <= LIMIT_BYTES);
         self.0
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, add)
             .map(drop)
             .map_err(|_| Error::node("out of memory"))
     }

@@ -88,7 +88,7 @@ impl Reservation {
         let max_bytes = self.max_total_bytes();
         let add = |total: usize| total.checked_add(bytes).filter(|sum| *sum <= max_bytes);
         self.total()
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, add)
             .map_err(|_| QueryError::MemoryLimit { limit_bytes })?;
         self.bytes += bytes;
         Ok(())

@@ -140,7 +140,6 @@ pub enum StatementOutput<'a> {
 
 impl<'a> StatementOutput<'a> {
     /// The chunks of the result.
-    #[must_use]
     pub fn into_chunks(self) -> ChunkStream<'a> {
         match self {
             StatementOutput::Select(select) => select.chunks,

@@ -4,8 +4,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use argon2::password_hash::rand_core::{OsRng, RngCore};
-use argon2::password_hash::{PasswordHash, PasswordHasher, PasswordVerifier, SaltString};
+use argon2::password_hash::phc::PasswordHash;
+use argon2::password_hash::{PasswordHasher, PasswordVerifier};
 use argon2::{Argon2, Params};
 use blake2::Blake2sMac256;
 use blake2::digest::{FixedOutput, KeyInit, Mac};
@@ -14,6 +14,7 @@ use tokio::sync::Semaphore;
 
 use super::AuthError;
 use super::equal_logins::{CredentialsKey, EqualLogins};
+use super::token::random_bytes;
 
 /// The maximum number of users with a cached check.
 const MAX_CACHED_USERS: usize = 10_000;
@@ -25,9 +26,8 @@ const MAX_PENDING_CHECKS: usize = 256;
 /// # Errors
 /// When hashing fails, for instance for lack of memory.
 pub fn hash_password(password: &str) -> Result<String, String> {
-    let salt = SaltString::generate(&mut OsRng);
     Argon2::default()
-        .hash_password(password.as_bytes(), &salt)
+        .hash_password(password.as_bytes())
         .map(|hash| hash.to_string())
         .map_err(|error| error.to_string())
 }
@@ -116,8 +116,7 @@ impl PasswordChecker {
     /// Allows `running_max` concurrent checks, at least one.
     #[must_use]
     pub fn new(running_max: usize) -> Self {
-        let mut key = [0; 32];
-        OsRng.fill_bytes(&mut key);
+        let key = random_bytes();
         Self {
             key,
             cache: Mutex::default(),
@@ -474,7 +473,7 @@ mod tests {
     fn dummy_hash_has_the_parameters_of_a_real_hash() {
         let cost = |text: &str| {
             let hash = PasswordHash::new(text).unwrap();
-            let salt_bytes = hash.salt.unwrap().decode_b64(&mut [0; 64]).unwrap().len();
+            let salt_bytes = hash.salt.unwrap().len();
             let params = Params::try_from(&hash).unwrap();
             (hash.algorithm.to_string(), hash.version, params, salt_bytes)
         };

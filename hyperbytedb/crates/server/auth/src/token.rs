@@ -2,7 +2,6 @@
 
 use std::ops::Bound;
 
-use argon2::password_hash::rand_core::{OsRng, RngCore};
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE;
 use sha2::{Digest, Sha256, Sha512};
@@ -15,15 +14,19 @@ const SHA512_PREFIX: &str = "$influxdb2-sha512$";
 /// 64 random bytes in URL-safe base64, as in InfluxDB.
 #[must_use]
 pub fn generate_token() -> String {
-    let mut bytes = [0; 64];
-    OsRng.fill_bytes(&mut bytes);
-    BASE64_URL_SAFE.encode(bytes)
+    BASE64_URL_SAFE.encode(random_bytes::<64>())
+}
+
+pub(crate) fn random_bytes<const N: usize>() -> [u8; N] {
+    let mut bytes = [0; N];
+    getrandom::fill(&mut bytes).expect("Linux always has random bytes");
+    bytes
 }
 
 /// A random id. It is never 0, which clients take for a missing one.
 #[must_use]
 pub fn generate_id() -> ResourceId {
-    ResourceId(OsRng.next_u64().max(1))
+    ResourceId(u64::from_ne_bytes(random_bytes()).max(1))
 }
 
 /// The hash under which a token is stored.

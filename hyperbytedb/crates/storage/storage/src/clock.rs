@@ -202,8 +202,7 @@ impl HybridClock {
 
     fn advance(&self, last: &AtomicU64, lowest: u64) -> Version {
         let step = |last: u64| lowest.max(last + 1);
-        let update =
-            last.fetch_update(Ordering::AcqRel, Ordering::Acquire, |last| Some(step(last)));
+        let update = last.try_update(Ordering::AcqRel, Ordering::Acquire, |last| Some(step(last)));
         let (Ok(previous) | Err(previous)) = update;
         Version((step(previous) << NODE_BITS) | self.node)
     }

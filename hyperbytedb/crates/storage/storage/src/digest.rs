@@ -85,11 +85,7 @@ pub fn visit_hourly_digests(
 }
 
 fn hash(parts: [u64; 5]) -> u128 {
-    let mut bytes = [0; 40];
-    for (slot, part) in bytes.chunks_exact_mut(8).zip(parts) {
-        slot.copy_from_slice(&part.to_le_bytes());
-    }
-    XxHash3_128::oneshot(&bytes)
+    XxHash3_128::oneshot(parts.map(u64::to_le_bytes).as_flattened())
 }
 
 /// The values of a column as 64 bits each; strings are hashed.

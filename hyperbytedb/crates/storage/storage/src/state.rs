@@ -215,7 +215,7 @@ impl EngineState {
         } else {
             let decrease = before - after;
             let subtract = |bytes: usize| Some(bytes.saturating_sub(decrease));
-            let _previous = self.flush.unflushed_bytes.fetch_update(
+            let _previous = self.flush.unflushed_bytes.try_update(
                 Ordering::Relaxed,
                 Ordering::Relaxed,
                 subtract,

@@ -110,7 +110,6 @@ struct StartedBackup {
     warning: Option<String>,
 }
 
-#[must_use]
 pub fn run(command: &BackupCommand, config: Option<&Path>) -> ExitCode {
     report_outcome(match (&command.subcommand, &command.to) {
         (Some(BackupSubcommand::Verify { place: location }), _) => {

@@ -23,7 +23,6 @@ pub struct ClientsCommand {
     connection: Connection,
 }
 
-#[must_use]
 pub fn run(command: &ClientsCommand) -> ExitCode {
     report_outcome(list(command))
 }

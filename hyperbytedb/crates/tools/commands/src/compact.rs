@@ -43,7 +43,6 @@ pub struct CompactCommand {
     connection: Connection,
 }
 
-#[must_use]
 pub fn run(command: &CompactCommand) -> ExitCode {
     report_outcome(compact(command))
 }

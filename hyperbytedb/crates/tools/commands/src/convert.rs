@@ -9,7 +9,6 @@ use client::output::{EXIT_PARTIAL, fail, print, warn};
 use config::convert::{ConvertedConfig, convert};
 use file_formats::TextReader;
 
-#[must_use]
 pub fn run(file: &Path, out: Option<&Path>) -> ExitCode {
     match convert_file(file, out) {
         Err(error) => fail(&error),

@@ -42,7 +42,6 @@ pub struct DemoCommand {
     connection: Connection,
 }
 
-#[must_use]
 pub fn run(command: &DemoCommand) -> ExitCode {
     report_outcome(write_sample_data(command))
 }

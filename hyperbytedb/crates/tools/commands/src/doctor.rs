@@ -84,7 +84,6 @@ fn parse_positive_duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Runs the command.
-#[must_use]
 pub fn run(command: &DoctorCommand) -> ExitCode {
     let outcome = command.examine().and_then(|report| {
         command.write_report(&report)?;

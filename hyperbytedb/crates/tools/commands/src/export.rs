@@ -95,7 +95,6 @@ pub struct ExportCommand {
     connection: Connection,
 }
 
-#[must_use]
 pub fn run(command: &ExportCommand, config: Option<&Path>) -> ExitCode {
     if command.take_over {
         command.connection.announce_node();

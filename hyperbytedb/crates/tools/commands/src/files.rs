@@ -58,7 +58,6 @@ enum FilesFormat {
     Spark,
 }
 
-#[must_use]
 pub fn run(command: &FilesCommand) -> ExitCode {
     let mut path = format!("/api/v1/files?db={}", encode_parameter(&command.database));
     for (name, value) in [

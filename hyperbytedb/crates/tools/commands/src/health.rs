@@ -39,7 +39,6 @@ pub struct HealthCommand {
 }
 
 /// `file` is that of `--config`.
-#[must_use]
 pub fn run(command: &HealthCommand, config: &Config, file: Option<&Path>) -> ExitCode {
     let outcome = check_health(command, config, file);
 

@@ -96,7 +96,6 @@ struct InfluxCommand {
 }
 
 /// Runs `influx`. `version` is the InfluxDB version that the program reports.
-#[must_use]
 pub fn run(arguments: &[OsString], version: &str) -> ExitCode {
     let flags = GoFlags::parse(&FLAGS, arguments);
     if let Some(status) = flags

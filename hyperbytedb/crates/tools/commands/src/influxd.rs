@@ -131,7 +131,6 @@ enum InfluxdCommand {
 
 /// Runs `influxd`. `version` is the InfluxDB version that the program reports, and `serve` runs a node with
 /// the configuration in the environment.
-#[must_use]
 pub fn run(arguments: &[OsString], version: &str, serve: fn(RunMode) -> ExitCode) -> ExitCode {
     let (command, flags) = match parse(arguments) {
         Ok(parsed) => parsed,

@@ -88,12 +88,10 @@ struct SessionState {
 }
 
 /// `config` is the file of `--config`.
-#[must_use]
 pub fn run(command: &LoginCommand, config: Option<&Path>) -> ExitCode {
     report_outcome(log_in(command, config))
 }
 
-#[must_use]
 pub fn run_logout() -> ExitCode {
     report_outcome(log_out())
 }

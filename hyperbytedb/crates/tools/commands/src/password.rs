@@ -80,7 +80,6 @@ fn no_terminal_error() -> io::Error {
 /// The server's function that hashes a password. Subcommands do not link the server's libraries.
 pub type PasswordHasher = fn(&str) -> Result<String, String>;
 
-#[must_use]
 pub fn run_reset(
     command: &ResetPasswordCommand,
     config: &Config,

@@ -66,7 +66,6 @@ enum OutputFormat {
 }
 
 /// Runs the command. Fails if a statement fails.
-#[must_use]
 pub fn run(command: &QueryCommand) -> ExitCode {
     if command.flux {
         return run_flux(command);

@@ -58,7 +58,6 @@ impl Loss {
     }
 }
 
-#[must_use]
 pub fn run(command: &RepairCommand, config: &Config) -> ExitCode {
     report_outcome(repair(command, config))
 }

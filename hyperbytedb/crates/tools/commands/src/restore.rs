@@ -108,7 +108,6 @@ impl RestoreCommand {
     }
 }
 
-#[must_use]
 pub fn run(command: &RestoreCommand, config: &Config) -> ExitCode {
     if command.merge {
         return report_outcome(merge::merge(command, config));

@@ -64,7 +64,6 @@ enum SqlCommandError {
 }
 
 /// Runs the command. Except at the prompt, it succeeds only if every result was written completely.
-#[must_use]
 pub fn run(command: &SqlCommand) -> ExitCode {
     let is_terminal = io::stdout().is_terminal();
     let format = command.format.unwrap_or(if is_terminal {

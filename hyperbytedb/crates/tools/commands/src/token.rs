@@ -99,7 +99,6 @@ impl NewToken {
     }
 }
 
-#[must_use]
 pub fn run(command: &TokenCommand) -> ExitCode {
     report_outcome(execute(command))
 }

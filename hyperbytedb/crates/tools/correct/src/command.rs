@@ -70,7 +70,6 @@ pub struct CorrectCommand {
     connection: Connection,
 }
 
-#[must_use]
 pub fn run(command: &CorrectCommand) -> ExitCode {
     let request = || Request {
         database: command.db.clone().unwrap_or_default(),

@@ -224,7 +224,6 @@ struct DetectedInput<'a> {
     plan: Option<&'a CsvPlan>,
 }
 
-#[must_use]
 pub fn run(command: &ImportCommand) -> ExitCode {
     report_outcome(command.run())
 }

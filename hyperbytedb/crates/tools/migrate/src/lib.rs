@@ -183,12 +183,10 @@ impl MigrationArgs {
 }
 
 /// Runs `hyperbytedb shadow`.
-#[must_use]
 pub fn run_shadow(command: &ShadowCommand) -> ExitCode {
     report_outcome(command.run())
 }
 
-#[must_use]
 pub fn run(command: &MigrateCommand) -> ExitCode {
     report_outcome(match &command.command {
         MigrateSubcommand::Plan(plan) => plan.show(),

@@ -38,7 +38,6 @@ pub struct BackupRestore<'a> {
 impl BackupRestore<'_> {
     /// Prints the report or the error, and returns the status of `hyperbytedb migrate run`. After a full or partial
     /// success, the caller must close the migration. Otherwise it is cancelled.
-    #[must_use]
     pub fn run(self) -> ExitCode {
         let target = TargetOptions {
             to: None,
@@ -65,7 +64,7 @@ impl BackupRestore<'_> {
         let status = report_outcome(RunCommand::for_restore(migration, file).run());
         if status != ExitCode::SUCCESS && status != ExitCode::from(EXIT_PARTIAL) {
             // A failure of this is printed too, but the first one decides the status.
-            report_outcome(CancelCommand { target }.run());
+            let _second_status = report_outcome(CancelCommand { target }.run());
         }
         status
     }

@@ -206,10 +206,8 @@ pub enum CsvError {
     )]
     TextAmongNumbers { column: String, cell: ExampleCell },
     #[error(
-        "column {column:?}: {cell} may be a code or a list, which a float would not preserve; use {}, {}, {} or --tags {}",
-        types_option(column, "string"),
-        types_option(column, "integer"),
-        types_option(column, "float"),
+        "column {column:?}: {cell} may be a code or a list, which a float would not preserve; use {} or --tags {}",
+        ["string", "integer", "float"].map(|kind| types_option(column, kind)).join(", "),
         shell_quote_item(column)
     )]
     CodeOrNumber { column: String, cell: ExampleCell },

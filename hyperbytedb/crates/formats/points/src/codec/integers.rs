@@ -74,8 +74,8 @@ fn put_fixed<const N: usize>(
 ) {
     let start = out.len();
     out.resize(start + N * values.len(), 0);
-    for (slot, value) in out[start..].chunks_exact_mut(N).zip(values) {
-        slot.copy_from_slice(&to_bytes(value));
+    for (slot, value) in out[start..].as_chunks_mut().0.iter_mut().zip(values) {
+        *slot = to_bytes(value);
     }
 }
 

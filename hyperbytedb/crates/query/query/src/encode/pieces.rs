@@ -34,7 +34,7 @@ impl PieceBuffer {
         }
 
         let mut tail = std::mem::take(&mut self.tail);
-        for piece in tail.chunks_exact(PIECE_BYTES) {
+        for piece in tail.as_chunks::<PIECE_BYTES>().0 {
             self.push_piece(piece.to_vec());
         }
         tail.drain(..tail.len() - tail.len() % PIECE_BYTES);

@@ -72,7 +72,6 @@ pub struct RecoverCommand {
 }
 
 /// Runs `hyperbytedb recover`.
-#[must_use]
 pub fn run_recover(recover: &RecoverCommand, config: &Config) -> ExitCode {
     let options = RecoveryOptions {
         force: recover.force,

@@ -194,7 +194,7 @@ proptest! {
     ) {
         let mut bounds: Vec<usize> = bounds.iter().map(|at| (at * rows.len() as f64) as usize).collect();
         bounds.sort_unstable();
-        let mut ranges: Vec<_> = bounds.chunks_exact(2).map(|pair| pair[0]..pair[1]).collect();
+        let mut ranges: Vec<_> = bounds.as_chunks().0.iter().map(|[start, end]| *start..*end).collect();
         ranges.retain(|range| !range.is_empty());
         if is_reversed {
             ranges.reverse();

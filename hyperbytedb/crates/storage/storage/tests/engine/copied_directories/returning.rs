@@ -284,7 +284,7 @@ fn rebuild_beside_a_later_empty_wal_reports_the_hole_and_trusts_no_duration() {
     replace_directory("wal", &directory, &copy);
 
     let report = recover(&config(&copy)).unwrap();
-    assert_eq!(report.holes, [2..=2]);
+    assert_eq!(report.holes, [std::ops::RangeInclusive::new(2, 2)]);
     assert!(report.is_doubtful);
     assert_eq!(report.lifted_durations, [lifted_week()]);
     assert_eq!(duration(&start(&copy)), 0);
