@@ -1,6 +1,6 @@
 //! Locates the binaries under test.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The server: `HYPERBYTEDB_BIN` if set, otherwise the binary that the same build put next to the test executables
 /// (`target/release/hyperbytedb`).
@@ -47,11 +47,13 @@ fn locate(name: &str, variable: &str) -> PathBuf {
     built_path
 }
 
-/// The `target/release` directory that contains this test executable (`…/release/deps/NAME`).
+/// The `target/release` directory that contains this test executable (`…/release/build/PACKAGE/HASH/out/NAME`).
 fn profile_directory() -> PathBuf {
     let test_executable = std::env::current_exe().expect("the path of the test executable");
-    let deps = test_executable
-        .parent()
-        .expect("the directory of the test executable");
-    deps.parent().unwrap_or(deps).to_path_buf()
+    test_executable
+        .ancestors()
+        .find(|directory| directory.ends_with("build"))
+        .and_then(Path::parent)
+        .expect("Cargo's directory for intermediate files")
+        .to_path_buf()
 }

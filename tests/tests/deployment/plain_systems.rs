@@ -113,7 +113,7 @@ fn failed_update_and_unknown_package_do_not_stop_the_other_packages() {
 
     let build = system.run("make build");
     assert!(build.succeeded, "{build:#?}");
-    let installation = "--no-upgrade clang curl ca-certificates\n";
+    let installation = "--no-upgrade clang libssl-dev curl ca-certificates\n";
     assert!(build.calls.contains(installation), "{build:#?}");
     assert!(build.last_line().contains("has no SQL"), "{build:#?}");
 
