@@ -174,6 +174,10 @@ CMD ["serve"]
 FROM full AS drop-in
 USER 0:0
 WORKDIR /
+# `tar` and `docker cp` would save only a link. Compose hands an anonymous volume of InfluxDB's on only if this image
+# declares its path too. The node must still reach a volume on /root/.influxdbv2 when it has given up root.
+RUN rm /var/lib/influxdb && install -d -o 1500 -g 1500 /var/lib/influxdb && chmod 711 /root
+VOLUME ["/var/lib/influxdb", "/var/lib/influxdb2", "/etc/influxdb2"]
 # Like InfluxDB 1.x, it serves other machines without credentials unless its settings require them.
 ENV HYPERBYTEDB_GIVE_UP_ROOT=true \
     HYPERBYTEDB_REPLACES_INFLUXDB=true

@@ -46,3 +46,17 @@ jobs:
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - run: make ${{ matrix.suite }}
+
+  machines:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - name: Install Node.js where root finds it
+        run: docker run --rm --volume /usr/local:/host node:26-bookworm-slim cp -a /usr/local/bin /usr/local/lib /host
+      - name: Give the clone and a home directory to root
+        run: |
+          mkdir -p /tmp/ci-home
+          chmod a+x "$HOME"
+          sudo chown -R root:root . /tmp/ci-home
+      - run: sudo env -i HOME=/tmp/ci-home PATH=/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 make machines

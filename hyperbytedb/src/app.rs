@@ -6,7 +6,6 @@
 //! may be killed at any time.
 
 mod first_start;
-pub mod influxdb_volume;
 mod ingest;
 mod listeners;
 mod node_services;
@@ -16,6 +15,7 @@ mod recovery;
 mod root;
 pub mod settings;
 mod stack;
+mod taking_over;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,12 +35,12 @@ use services::statements::EngineReaper;
 use storage::{CatalogId, Engine, Environment, RemoteStore, StartupStep, StorageError};
 use storage_settings::mirror_settings;
 use subscriber::{DeliveryWorker, Subscriber};
+use takeover::{Takeover, TakeoverNotice, VolumeError};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use self::influxdb_volume::{Takeover, VolumeError};
 use self::listeners::HttpServers;
-use crate::http::{ClickHouseBackends, HttpService, TakeoverNotice};
+use crate::http::{ClickHouseBackends, HttpService};
 pub use node_services::NodeServices;
 pub use recovery::{Recovery, Restart};
 pub use stack::stack;
@@ -134,7 +134,7 @@ pub async fn run(
 ) -> Result<Option<Restart>, AppError> {
     // A node that has restarted itself had a catalog, and must wait for the disk with it.
     if let Some(takeover) = takeover.filter(|_| !recovery.is_restart()) {
-        let main_port = takeover.run(&recovery).await?;
+        let main_port = taking_over::run(takeover, &recovery).await?;
         recovery.set_inherited_port(main_port);
 
         let loaded = recovery.reload_config()?;
@@ -164,6 +164,15 @@ pub async fn run(
 
 /// Starts a node and serves requests until a shutdown signal arrives, or until the node must restart to recover.
 async fn serve(config: &Config, mut recovery: Recovery) -> Result<Option<Restart>, AppError> {
+    let notice = takeover::read_notice(config);
+    // A node that restarts itself has been serving this copy, and nobody may be there to decide.
+    if !recovery.is_restart() {
+        notice.check_copy_is_current()?;
+    }
+    if let Some(warning) = &notice.warning {
+        tracing::warn!("{warning}");
+    }
+
     let mut servers = match start_servers(config, &recovery) {
         Ok(servers) => servers,
         Err(error) => return after_failed_start(error, recovery, None).await,
@@ -171,7 +180,6 @@ async fn serve(config: &Config, mut recovery: Recovery) -> Result<Option<Restart
     // From now on, closing the servers must close the port.
     drop(recovery.take_inherited_port());
 
-    let notice = influxdb_volume::read_notice(config);
     root::give_up(config, &recovery).map_err(AppError::Root)?;
 
     // As in InfluxDB's image, the first start creates users only if authentication is on.

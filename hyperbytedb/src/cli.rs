@@ -1,5 +1,5 @@
 //! Parses and dispatches the command line of `hyperbytedb`. The commands themselves are in the crates [`commands`],
-//! [`correct`], [`import`] and [`migrate`].
+//! [`correct`], [`import`], [`migrate`] and [`takeover`].
 
 mod aliases;
 mod config_source;
@@ -33,7 +33,7 @@ use observability::secrets::redact_url;
 
 use self::aliases::InfluxProgram;
 use self::serve::{serve, serve_from_environment};
-use crate::app::{influxdb_volume, preflight};
+use crate::app::preflight;
 
 const SERVE_HELP: &str = "The port and the directories are settings, not flags. Put them in the file of --config, or set \
     HYPERBYTEDB__SERVER__PORT (default: 8086) and HYPERBYTEDB__STORAGE__DATA_DIR, HYPERBYTEDB__STORAGE__WAL_DIR and \
@@ -80,9 +80,9 @@ enum Command {
     Import(import::ImportCommand),
     Write(import::WriteCommand),
     Correct(correct::CorrectCommand),
-    TakeOver(influxdb_volume::TakeOverCommand),
+    TakeOver(takeover::TakeOverCommand),
     Migrate(migrate::MigrateCommand),
-    MigrateVolume(influxdb_volume::MigrateVolumeCommand),
+    MigrateVolume(takeover::MigrateVolumeCommand),
     Shadow(migrate::ShadowCommand),
     Doctor(doctor::DoctorCommand),
     Demo(demo::DemoCommand),
@@ -195,7 +195,7 @@ fn redact_secrets(mut error: clap::Error) -> clap::Error {
 
 /// Runs the command given on the command line.
 pub fn run() -> ExitCode {
-    if let Err(error) = influxdb_volume::end_with_parent() {
+    if let Err(error) = takeover::end_with_parent() {
         return fail(&error);
     }
     client::login::enable();
@@ -254,7 +254,7 @@ fn run_subcommand() -> ExitCode {
         Some(Command::Write(command)) => return import::run(&command.clone().into()),
         Some(Command::Correct(command)) => return correct::run(command),
         Some(Command::Migrate(migrate)) => return migrate::run(migrate),
-        Some(Command::TakeOver(command)) => return command.run(config),
+        Some(Command::TakeOver(command)) => return command.run(config, preflight::NODE_CHECKS),
         Some(Command::Shadow(shadow)) => return migrate::run_shadow(shadow),
         Some(Command::Doctor(doctor)) => return doctor::run(doctor),
         Some(Command::Demo(demo)) => return demo::run(demo),

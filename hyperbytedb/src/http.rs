@@ -29,7 +29,6 @@ mod v3;
 pub use admin::backup::ActiveBackups;
 pub use admin::compaction::CompactionQueue;
 pub use admin::precautions::Precautions;
-pub use admin::takeover::{TakeoverNotice, TakeoverReport};
 pub use clickhouse::{ClickHouseBackends, ClickHouseService, ClickHouseSwitch};
 pub use client_writes::ClientWrites;
 pub use common::client::ClientKind;

@@ -95,7 +95,7 @@ const FOLDERS: [&str; 6] = ["formats", "base", "storage", "query", "server", "to
 const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
 
 /// Each library crate with the other libraries that it may use. The subcommand libraries (`client`, `import`,
-/// `correct`, `migrate`, `commands`) and the server's libraries do not use each other.
+/// `correct`, `migrate`, `commands`, `takeover`) and the server's libraries do not use each other.
 #[rustfmt::skip]
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("flux", &["flux-syntax", "holt-winters", "points", "re2-syntax", "time-zones"]),
@@ -103,7 +103,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("flux-syntax", &[]),
     ("holt-winters", &[]),
     ("http-common", &[]),
-    ("influxdb-files", &["points"]),
+    ("influxdb-conf", &[]),
+    ("influxdb-files", &["influxdb-conf", "points"]),
     ("ownership", &[]),
     ("points", &[]),
     ("re2-syntax", &[]),
@@ -120,7 +121,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("storage", &["correction-protocol", "ownership", "points", "secured-marker", "system-databases"]),
     ("query", &["holt-winters", "influxql", "points", "re2-syntax", "storage", "time-zones"]),
     ("flux-reader", &["flux", "query", "storage"]),
-    ("config", &["http-common", "influxql", "listener-formats", "points", "secured-marker"]),
+    ("config", &["http-common", "influxdb-conf", "influxql", "listener-formats", "points", "secured-marker"]),
     ("storage-settings", &["config", "s3", "storage"]),
     ("export-protocol", &["points"]),
     ("export-formats", &["correction-protocol", "export-protocol", "influxql", "points", "storage"]),
@@ -132,7 +133,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("auth", &["influxql", "query", "storage", "system-databases"]),
     ("change-log", &["auth", "influxql", "points", "storage"]),
     ("replication", &["change-log", "points", "query", "storage"]),
-    ("sql", &["auth", "export-formats", "points", "query", "storage"]),
+    ("sql", &["auth", "export-formats", "points", "query", "storage", "time-zones"]),
     ("clickhouse-http", &[]),
     ("subscriber", &["http-common", "points", "storage"]),
     ("services", &[
@@ -167,6 +168,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "flux-syntax", "iceberg", "import", "influxdb-files", "influxql", "migrate", "migration-protocol", "mirror",
         "ownership", "points", "s3", "storage", "storage-settings", "system-databases", "task-script",
     ]),
+    ("takeover", &["client", "commands", "config", "influxdb-conf", "influxdb-files", "migrate", "secured-marker"]),
 ];
 
 fn crates_directory() -> PathBuf {
@@ -310,6 +312,7 @@ fn edit_in_storage_rebuilds_only_the_crates_that_need_it() {
         "storage-settings",
         "streams",
         "subscriber",
+        "takeover",
         "task-script",
     ]);
     assert_eq!(rebuilt, expected);

@@ -18,7 +18,7 @@ use tokio::net::TcpListener;
 use tokio::sync::{oneshot, watch};
 use tokio::task::JoinHandle;
 
-use super::{AppError, influxdb_volume, peer_port, settings};
+use super::{AppError, peer_port, settings};
 use crate::http::{
     AccessLog, ClickHouseBackends, ClickHouseService, GateOpener, HandleErrorLayer, HttpService,
     ResponseHeaders, StartAnswers, StartGate, VersionRule, client_refusal, serve_only_peers,
@@ -274,7 +274,7 @@ fn bind_main(
     settings: &ServerSettings,
     inherited: Option<BorrowedFd<'_>>,
 ) -> Result<(Server, Option<OwnedFd>), AppError> {
-    if influxdb_volume::is_temporary() {
+    if takeover::is_temporary() {
         let unix = Some(bind_unix_socket(keys)?);
         return Ok((Server::new(Listeners { tcp: None, unix }, settings)?, None));
     }

@@ -25,12 +25,13 @@ use storage::{Engine, Environment, SchemaChange};
 use storage_settings::engine_config;
 use streams::StreamService;
 use subscriber::Subscriber;
+use takeover::TakeoverNotice;
 use tower::Layer;
 
 use super::{AppError, settings};
 use crate::http::{
     ActiveBackups, ClientWrites, CompactionQueue, Dispatcher, HttpGate, Precautions, RouteBackends,
-    TakeoverNotice, VersionRule,
+    VersionRule,
 };
 
 /// The components shared by the services of a node.
@@ -58,7 +59,7 @@ fn build_authenticator(config: &Config, components: &SharedComponents) -> Authen
     let schema_changer = components.schema_changer();
     Authenticator::new(
         components.engine.clone(),
-        settings::auth(config),
+        settings::auth(config, create_local_login(config)),
         move |rehashed| {
             let result = schema_changer.apply(
                 &SchemaChange::SetPassword {
@@ -319,4 +320,15 @@ fn init_metrics(
     workers.start(MetricsUpkeep(handle.clone()));
     let node_id = config.cluster.node_id.into();
     Ok(Some(ScrapeHandler::new(handle, sources(node_id))))
+}
+
+fn create_local_login(config: &Config) -> Option<auth::LocalLogin> {
+    let key = auth::generate_token();
+    match config::local_key::store(config, &key) {
+        Ok(is_stored) => is_stored.then(|| auth::LocalLogin::new(config::local_key::USER, &key)),
+        Err(error) => {
+            tracing::info!(%error, "cannot write to the temporary directory, so `influxd backup` needs a password wherever clients do");
+            None
+        }
+    }
 }

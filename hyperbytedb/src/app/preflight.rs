@@ -9,6 +9,12 @@ use rustix::fs::{Access, access};
 
 use super::{AppError, ingest};
 
+/// What `take-over` must know about the settings that it gives to a node.
+pub const NODE_CHECKS: takeover::NodeChecks = takeover::NodeChecks {
+    find_problems,
+    resolve_group,
+};
+
 /// One message for each problem that would prevent the start.
 #[must_use]
 pub fn find_problems(config: &Config) -> Vec<String> {

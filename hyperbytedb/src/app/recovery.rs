@@ -68,7 +68,7 @@ struct StartupConfig {
 }
 
 /// The settings that decide which data a node serves. With others, it would come back without acknowledged writes.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone)]
 struct DataLocation {
     directories: [String; 3],
     is_clustered: bool,
@@ -89,6 +89,14 @@ impl DataLocation {
                 .map(String::clone),
             is_clustered: config.cluster.enabled,
         }
+    }
+
+    /// A link can give a directory a second name.
+    fn is_same(&self, other: &Self) -> bool {
+        let resolve =
+            |directory: &String| fs::canonicalize(directory).unwrap_or_else(|_| directory.into());
+        self.is_clustered == other.is_clustered
+            && self.directories.each_ref().map(resolve) == other.directories.each_ref().map(resolve)
     }
 }
 
@@ -258,7 +266,7 @@ fn find_obstacle(engine: Option<&Engine>, startup: &StartupConfig) -> Option<Str
         Ok(loaded) => loaded.config,
         Err(error) => return Some(error.to_string()),
     };
-    if DataLocation::new(&config) != startup.data_location {
+    if !DataLocation::new(&config).is_same(&startup.data_location) {
         let reason = "the configuration now has other directories or another cluster.enabled: undo that, or restart the node yourself";
         return Some(reason.to_string());
     }

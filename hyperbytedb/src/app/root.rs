@@ -11,7 +11,7 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 
 use config::Config;
-use config::volume::{self, Account};
+use config::volume::{self, Account, may_give_files_away};
 use daemon::directory_owners::hand_over;
 use nix::unistd::{Gid, Uid, getgid, getgroups, setgroups, setresgid, setresuid};
 use rustix::fs::{Access, access};
@@ -20,8 +20,6 @@ use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 use super::Recovery;
 
 const ROOT: Uid = Uid::from_raw(0);
-/// The bit of the capability with which root may use the files of other users.
-const DAC_OVERRIDE: u64 = 1 << 1;
 /// The first port that any user may bind, unless the kernel says otherwise.
 const USUAL_UNPRIVILEGED_PORT: u16 = 1024;
 /// The variables that name files with the credentials for S3.
@@ -49,15 +47,6 @@ pub(super) fn precedes_first_start(config: &Config) -> bool {
     let is_new = !config.storage.has_catalog()
         || bootstrap::is_first_start_incomplete(Path::new(&config.storage.meta_dir));
     is_new && !config.cluster.enabled && volume::account_after_root(config).is_some()
-}
-
-/// Returns false if this process could not go on using a file that it has given to another user.
-pub(super) fn may_give_files_away() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let capabilities = status
-        .lines()
-        .find_map(|line| u64::from_str_radix(line.strip_prefix("CapEff:")?.trim(), 16).ok());
-    capabilities.is_none_or(|capabilities| capabilities & DAC_OVERRIDE != 0)
 }
 
 /// Gives the directories of a new node to its account at once, because later starts choose the account by their owner.

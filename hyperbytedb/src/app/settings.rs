@@ -4,7 +4,7 @@
 use std::time::Duration;
 use streams::StreamSettings;
 
-use auth::{AuthSettings, PublicRoutes};
+use auth::{AuthSettings, LocalLogin, PublicRoutes};
 use config::{AuthBasis, Config, Server};
 use http_common::origins::AllowedOrigins;
 use http_server::layers::{OriginPolicy, ReceiveLimits, ShedLimits};
@@ -33,11 +33,12 @@ pub fn fixed_auth(config: &Config) -> Option<bool> {
 
 /// The authentication settings.
 #[must_use]
-pub fn auth(config: &Config) -> AuthSettings {
+pub fn auth(config: &Config, local_login: Option<LocalLogin>) -> AuthSettings {
     AuthSettings {
         enabled: fixed_auth(config),
         jwt_secret: config.auth.jwt_secret.clone(),
         password_checks_max: config.memory().password_checks_max(),
+        local_login,
     }
 }
 

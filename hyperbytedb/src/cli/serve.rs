@@ -10,7 +10,7 @@ use commands::influxd::RunMode;
 use config::{ConfigError, LoadedConfig};
 use daemon::private_files::make_private;
 
-use crate::app::{self, Recovery, influxdb_volume};
+use crate::app::{self, Recovery};
 
 /// The time to wait for the threads of abandoned requests before the process exits.
 const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
@@ -48,7 +48,7 @@ pub(super) fn serve(loaded: LoadedConfig, config_file: Option<&Path>, mode: RunM
     {
         tracing::warn!("{warning}");
     }
-    let takeover = match influxdb_volume::check(&config) {
+    let takeover = match takeover::check(&config) {
         Ok(takeover) => takeover,
         Err(error) => return fail(&error),
     };

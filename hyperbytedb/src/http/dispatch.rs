@@ -31,7 +31,6 @@ use tower::Service;
 use super::admin::backup::ActiveBackups;
 use super::admin::compaction::{self, CompactionQueue};
 use super::admin::precautions::Precautions;
-use super::admin::takeover::TakeoverNotice;
 use super::admin::{
     backup, cardinality, clients, cluster, correct, files, iceberg, import, merge, migration,
     monitoring, repair, session,
@@ -74,7 +73,7 @@ pub struct RouteBackends {
     pub compactions: CompactionQueue,
     pub backups: ActiveBackups,
     pub precautions: Precautions,
-    pub takeover: TakeoverNotice,
+    pub takeover: takeover::TakeoverNotice,
     /// The background workers that panicked.
     pub panicked_workers: PanickedWorkers,
     pub mirror: MirrorStatus,
@@ -421,7 +420,9 @@ impl RouteBackends {
             RouteAction::DebugVars => Ok(self.debug_vars()),
             RouteAction::LogLevel => monitoring::log_level(&request.method, parameters),
             RouteAction::Precautions => Ok(self.precautions.describe(&self.backups)),
-            RouteAction::Takeover => self.takeover.handle(&request.method),
+            RouteAction::Takeover => {
+                super::admin::takeover::handle(&self.takeover, &request.method)
+            }
             RouteAction::Session => Ok(self.describe_session(request)),
             RouteAction::Statements => {
                 monitoring::statements(&request.method, parameters, &self.statements)

@@ -145,7 +145,7 @@ fn influxdb_variables_override_single_keys_of_influxdb_conf() {
 #[test]
 fn startup_fails_when_influxdb_security_settings_cannot_be_honored() {
     let https_conf = "[http]\nhttps-enabled = true\nhttps-certificate = 'both.pem'\n";
-    let cases: [(&str, &[&str], &str); 12] = [
+    let cases: [(&str, &[&str], &str); 11] = [
         ("", &["INFLUXDB_CONFIG_PATH=missing.conf"], "missing.conf"),
         ("[http]\nauth-enabled = tru", &[], "line 2"),
         ("[http]\nauth-enabled = 'yes'", &[], "auth.enabled"),
@@ -179,7 +179,6 @@ fn startup_fails_when_influxdb_security_settings_cannot_be_honored() {
             ],
             "DOCKER_INFLUXDB_INIT_",
         ),
-        ("", &["INFLUXD_TLS_CERT=cert.pem"], "INFLUXD_TLS_CERT"),
         ("", &["INFLUXDB3_ADMIN_TOKEN_FILE=token"], "INFLUXDB3_"),
     ];
     for (text, variables, cause) in cases {

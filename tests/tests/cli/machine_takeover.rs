@@ -2,6 +2,7 @@
 //! runs all.
 
 mod faults;
+mod habits;
 mod machine;
 mod refusals;
 

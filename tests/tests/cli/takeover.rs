@@ -2,16 +2,20 @@
 
 mod failures;
 mod giving_up_root;
+mod histories;
 mod influxdb_2;
+mod second_switch;
+mod volumes;
 
 use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::Duration;
 
 use process_tests::compose::image;
 use process_tests::disk::SmallDisk;
-use process_tests::node::{kill_and_reap, quote_path, signal};
+use process_tests::node::{find_files, kill_and_reap, quote_path, signal};
 use process_tests::{Client, InfluxDb, Node, Sandbox, advice, tools, wait};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -54,8 +58,12 @@ fn files_with(lines: &str) -> TempDir {
 
 /// Goes back: InfluxDB runs on its own files in the volume.
 fn start_influxdb_again(sandbox: &Sandbox) -> InfluxDb {
+    start_influxdb_in(&sandbox.path().join("volume"))
+}
+
+fn start_influxdb_in(volume: &Path) -> InfluxDb {
     let [meta, data, wal] =
-        USUAL_PLACES.map(|place| sandbox.path().join(place).display().to_string());
+        ["meta", "data", "wal"].map(|name| volume.join(name).display().to_string());
     InfluxDb::start_with(&[
         ("INFLUXDB_META_DIR", &meta),
         ("INFLUXDB_DATA_DIR", &data),
@@ -330,31 +338,6 @@ fn during_the_copy_liveness_passes_but_nothing_is_served_and_a_signal_ends_it() 
 }
 
 #[test]
-fn second_switch_warns_and_its_advice_keeps_the_points_of_both_servers() {
-    let files = files_with("m v=1 1");
-    let sandbox = on_volume(files.path(), &[]);
-    let node = sandbox.start();
-    node.client().write("d", "m v=2 2");
-    assert_eq!(notice(&node)["warning"], Value::Null);
-    node.stop();
-    start_influxdb_again(&sandbox)
-        .client()
-        .write("d", "m v=3 3");
-
-    let node = sandbox.start();
-    assert_eq!(values(node.client()), json!([1, 2]));
-    let warning = notice(&node)["warning"].as_str().unwrap().to_string();
-    assert!(sandbox.log().contains(&warning), "{}", sandbox.log());
-    node.stop();
-
-    advice::follow(&warning, "mv ");
-    let node = sandbox.start();
-    advice::follow_against(&warning, "hyperbytedb restore", node.url());
-    assert_eq!(values(node.client()), json!([1, 2, 3]));
-    assert_eq!(notice(&node)["warning"], Value::Null);
-}
-
-#[test]
 fn report_stays_on_the_overview_until_it_is_dismissed() {
     let influxdb = InfluxDb::start();
     influxdb
@@ -464,4 +447,52 @@ fn node_does_not_take_over_if_told_to_ignore_or_beside_a_migration_or_in_place_o
     tools::run(&mut migration);
     assert!(failure(&sandbox).contains("only the variables below are missing"));
     assert!(!sandbox.path().join("volume/hyperbytedb").exists());
+}
+
+#[test]
+fn influxd_backup_and_restore_need_no_password_for_those_who_can_read_the_nodes_key() {
+    let files = influxdb_files();
+    let port = format!(
+        "HYPERBYTEDB__SERVER__PORT={}",
+        tools::free_address().rsplit(':').next().unwrap()
+    );
+    let sandbox = on_volume(
+        files.path(),
+        &["INFLUXDB_HTTP_AUTH_ENABLED=true", "TMPDIR=.", &port],
+    );
+    let node = sandbox.start();
+    let influxd = |arguments: &[&str]| {
+        sandbox
+            .command(&[&["influxd"], arguments].concat())
+            .output()
+            .unwrap()
+    };
+
+    for arguments in [
+        &["backup", "-portable", "nightly"][..],
+        &["restore", "-portable", "-db", "d", "-newdb", "e", "nightly"],
+    ] {
+        let output = influxd(arguments);
+        assert!(output.status.success(), "{output:?}");
+    }
+    let restored = node
+        .client()
+        .get("/query?u=anna&p=old&db=e&q=SELECT+count(v)+FROM+m");
+    assert_eq!(
+        restored.json()["results"][0]["series"][0]["values"][0][1],
+        2
+    );
+
+    let key_file = find_files(sandbox.path(), ".key").remove(0);
+    let key = fs::read(&key_file).unwrap();
+    assert_eq!(key_file.metadata().unwrap().mode() & 0o777, 0o600);
+    node.stop();
+
+    let _node = sandbox.start();
+    fs::write(key_file, key).unwrap();
+    let with_old_key = influxd(&["backup", "-portable", "nightly"]);
+    assert!(
+        String::from_utf8_lossy(&with_old_key.stderr).contains("401"),
+        "{with_old_key:?}"
+    );
 }

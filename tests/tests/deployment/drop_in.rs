@@ -251,7 +251,7 @@ fn check_advice_on_old_volume(containers: &DockerRunner) {
     project.remove();
 }
 
-/// Follows the manual for a service without a volume. An image that declares one stands for InfluxDB's.
+/// A service without a volume is switched, and goes back. An image that declares one stands for InfluxDB's.
 fn check_takeover_of_anonymous_volume(containers: &DockerRunner) {
     let files = influxdb_files();
     let without_volume = OLD_SERVICE.replace("[VOLUME]", "[]");
@@ -266,30 +266,98 @@ fn check_takeover_of_anonymous_volume(containers: &DockerRunner) {
     ));
     project.run("docker build --quiet --tag with-volume .; docker-compose up");
 
-    let changed = OLD_SERVICE
-        .replace("VOLUME", "/var/lib/influxdb")
-        .replace("influxdb:1.8", DROP_IN_IMAGE);
-    project.write("docker-compose.yml", &changed);
-    project.run("docker-compose up -d");
+    let switch_to = |image: &str| {
+        project.write(
+            "docker-compose.yml",
+            &without_volume.replace("influxdb:1.8", image),
+        );
+        project.run("docker-compose up -d");
+    };
+    // Only the volume has the files from now on.
+    project.write(
+        "Dockerfile",
+        "FROM hyperbytedb-base\nVOLUME /var/lib/influxdb\nCMD [\"true\"]",
+    );
+    project.run("docker build --quiet --tag empty-volume .");
+    switch_to(DROP_IN_IMAGE);
 
     project.wait_for(OLD_POINT, "44.5");
     let node = project.run("docker exec influxdb sh -c 'id -u; pwd; grep ^Uid /proc/1/status'");
     assert_eq!(node.trim(), "0\n/\nUid:\t1500\t1500\t1500\t1500");
     let sql = project.run("docker exec influxdb hyperbytedb sql --db old 'SELECT v * 2 FROM m'");
     assert!(sql.contains("89"), "{sql}");
-    assert!(
-        !project
-            .run("docker logs influxdb")
-            .contains("not on a volume")
+    let log = project.run("docker logs influxdb 2>&1");
+    assert!(log.contains("is on an anonymous volume"), "{log}");
+    let archive = project.run("docker exec influxdb tar c /var/lib/influxdb | tar t");
+    assert!(archive.contains(".parquet"), "{archive}");
+    project.run("docker exec influxdb influx -database old -execute 'INSERT m v=55.5 2'");
+
+    switch_to("empty-volume");
+    project.run(&format!(
+        "docker cp influxdb:/var/lib/influxdb/meta/meta.db .; cmp meta.db {}/meta/meta.db",
+        files.path().display()
+    ));
+    switch_to(DROP_IN_IMAGE);
+    project.wait_for(OLD_POINT, "55.5");
+
+    // A new file of InfluxDB's stands for its points. The advised command must reach the anonymous volume.
+    project.run("docker exec influxdb sh -c 'cd /var/lib/influxdb/wal/old/autogen/* && cp _00001.wal _00009.wal'; docker restart influxdb");
+    project.wait_for("docker logs influxdb 2>&1", "--keep-copy");
+    let log = project.run("docker logs influxdb 2>&1");
+    let command = log
+        .lines()
+        .find(|line| line.contains("--volumes-from") && line.ends_with("--again"));
+    project.run(
+        &command
+            .expect(&log)
+            .replace("docker compose", "docker-compose")
+            .replace("SERVICE", "influxdb"),
     );
+    project.run("docker start influxdb");
+    project.wait_for(OLD_POINT, "55.5");
     project.remove();
+}
+
+/// Earlier builds of `drop-in` had the link of the default image, and declared no volume.
+fn check_upgrade_from_image_with_link(containers: &DockerRunner) {
+    let files = influxdb_files();
+    for point in ["/var/lib/influxdb", "/var/lib/hyperbytedb"] {
+        let service = OLD_SERVICE.replace("VOLUME", &format!("./volume:{point}"));
+        let project = Project::new(
+            containers,
+            &format!("{service}    user: '0:0'\n"),
+            DEFAULT_IMAGE,
+        );
+        project.run(&format!(
+            "mkdir volume; cp -a {}/{{meta,data,wal}} volume; docker-compose up -d",
+            files.path().display()
+        ));
+        project.wait_for(OLD_POINT, "44.5");
+        project.run("docker exec influxdb influx -database old -execute 'INSERT m v=55.5 2'");
+
+        project.write(
+            "docker-compose.yml",
+            &service.replace("influxdb:1.8", DROP_IN_IMAGE),
+        );
+        project.run("docker-compose up -d");
+
+        project.wait_for(OLD_POINT, "55.5");
+        project.remove();
+    }
 }
 
 fn check_warning_without_volume(containers: &DockerRunner) {
     let project = Project::new(containers, "", DROP_IN_IMAGE);
-    project.run(&format!("docker run -d --name influxdb {DROP_IN_IMAGE}"));
-    project.wait_for("docker logs influxdb 2>&1", "is not on a volume");
-    project.run("docker rm --force influxdb");
+    for (image, warning) in [
+        (DEFAULT_IMAGE, "is not on a volume"),
+        (DROP_IN_IMAGE, "is on an anonymous volume"),
+    ] {
+        project.run(&format!(
+            "docker run -d --name influxdb -e HYPERBYTEDB__AUTH__ENABLED=false {image}"
+        ));
+        project.wait_for("docker logs influxdb 2>&1", warning);
+        project.run("docker rm --force --volumes influxdb");
+    }
 }
 
 pub fn check_in_place_of_influxdb(containers: &DockerRunner) {
@@ -299,5 +367,6 @@ pub fn check_in_place_of_influxdb(containers: &DockerRunner) {
     check_mounts(containers);
     check_advice_on_old_volume(containers);
     check_takeover_of_anonymous_volume(containers);
+    check_upgrade_from_image_with_link(containers);
     check_warning_without_volume(containers);
 }

@@ -230,7 +230,7 @@ fn address_in_the_configuration_file_is_followed_unless_the_node_had_data_before
 }
 
 #[test]
-fn flags_take_effect_or_repeat_a_default_and_tls_is_never_ignored() {
+fn flags_take_effect_or_repeat_a_default_and_half_of_tls_is_named() {
     let files = V2Files::new();
     let bolt = format!("--bolt-path={}/influxd.bolt", files.path().display());
     // The machine that runs the tests may have an influxdb.conf.
@@ -256,15 +256,15 @@ fn flags_take_effect_or_repeat_a_default_and_tls_is_never_ignored() {
     );
     assert_failure(
         &mut sandbox.command(&["run", &bolt, "--tls-key", "k"]),
-        2,
-        "asks for TLS",
+        1,
+        "serves plain HTTP",
     );
     fs::write(sandbox.path().join("config.toml"), "TLS-Cert = 'c'").unwrap();
     let mut command = sandbox.command(&["run", &bolt]);
     assert_failure(
         command.env("INFLUXD_CONFIG_PATH", "."),
-        2,
-        "TLS-Cert in ./config.toml asks for TLS",
+        1,
+        "TLS-Cert in ./config.toml: the node serves plain HTTP",
     );
 }
 

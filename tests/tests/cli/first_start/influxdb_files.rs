@@ -68,7 +68,7 @@ pub(super) fn refusal(sandbox: &Sandbox) -> String {
 }
 
 /// The indented lines of a message that start with `prefix`.
-pub(super) fn quoted_lines<'a>(message: &'a str, prefix: &str) -> Vec<&'a str> {
+pub(crate) fn quoted_lines<'a>(message: &'a str, prefix: &str) -> Vec<&'a str> {
     let lines = message.lines().filter_map(|line| line.strip_prefix("    "));
     lines.filter(|line| line.starts_with(prefix)).collect()
 }

@@ -11,7 +11,7 @@ use process_tests::{Node, Sandbox, binary, privileges, tools};
 use serde_json::json;
 
 use super::{files_with, in_image, values};
-use crate::first_start::influxdb_files::{USUAL_PLACES, container, listing};
+use crate::first_start::influxdb_files::{USUAL_PLACES, container, influxdb_files, listing};
 
 const ROOT: u32 = 0;
 const IMAGE_USER: u32 = 1500;
@@ -78,8 +78,8 @@ fn node_becomes_the_owner_of_its_volume_or_the_images_user_as_root() {
         ),
     ] {
         let sandbox = drop_in(files, owner, &["INFLUXDB_DB=d"]);
-        let influxdb_files = || files.map(|_| listing(&sandbox, USUAL_PLACES));
-        let before = influxdb_files();
+        let list_theirs = || files.map(|_| listing(&sandbox, USUAL_PLACES));
+        let before = list_theirs();
 
         let node = sandbox.start();
         node.client().write("d", "m v=2 1");
@@ -89,7 +89,7 @@ fn node_becomes_the_owner_of_its_volume_or_the_images_user_as_root() {
         let node = sandbox.start();
         assert_runs_as(&sandbox, &node, user);
         assert_eq!(values(node.client()), json!([2]));
-        assert_eq!(influxdb_files(), before);
+        assert_eq!(list_theirs(), before);
         assert_eq!(
             sandbox.path().join("volume").metadata().unwrap().uid(),
             owner
@@ -206,4 +206,40 @@ fn node_that_root_has_started_in_the_default_image_stays_root_in_both_images_as_
             .current_dir(sandbox.path().join("volume")),
     );
     assert_runs_as(&sandbox, &sandbox.start(), IMAGE_USER);
+}
+
+#[test]
+fn node_gives_up_root_after_a_takeover_from_directories_that_have_a_second_name_as_root() {
+    let files = files_with("m v=1 1");
+    let sandbox = drop_in(Some(files.path()), ROOT, &[]);
+    std::os::unix::fs::symlink("volume", sandbox.path().join("link")).unwrap();
+    let conf = "[meta]\ndir = 'link/meta'\n[data]\ndir = 'link/data'\nwal-dir = 'link/wal'\n";
+    fs::write(sandbox.path().join("influxdb.conf"), conf).unwrap();
+
+    assert_runs_as(&sandbox, &sandbox.start(), IMAGE_USER);
+}
+
+#[test]
+fn root_resets_a_password_and_the_node_can_still_use_its_catalog_as_root() {
+    let sandbox = drop_in(
+        Some(influxdb_files().path()),
+        ROOT,
+        &["INFLUXDB_HTTP_AUTH_ENABLED=true"],
+    );
+    sandbox.start().stop();
+    fs::write(sandbox.path().join("password"), "new").unwrap();
+
+    tools::run(&mut sandbox.command(&["reset-password", "anna", "--password-file", "password"]));
+
+    let files = find_files(&sandbox.path().join("volume/hyperbytedb/meta"), "");
+    assert!(
+        files
+            .iter()
+            .all(|file| file.metadata().unwrap().uid() == IMAGE_USER)
+    );
+    let node = sandbox.start();
+    assert_eq!(
+        node.client().get("/query?u=anna&p=new&q=SHOW+USERS").status,
+        200
+    );
 }

@@ -225,3 +225,39 @@ fn certificate_and_key_of_2x_turn_tls_on_unless_the_owner_has_chosen_otherwise()
         );
     }
 }
+
+#[test]
+fn node_from_2x_ignores_the_port_and_the_tls_of_1x_unless_it_has_followed_them_before() {
+    let mut files = V2Files::new();
+    files.remove_bucket_with_shared_name();
+    let mut sandbox = container(
+        &files,
+        &[
+            "INFLUXDB_HTTP_HTTPS_ENABLED=true",
+            "INFLUXD_TLS_CERT=/etc/ssl/influxdb.pem",
+        ],
+    );
+    sandbox.start().stop();
+    assert!(
+        sandbox.log().contains("serves plain HTTP"),
+        "{}",
+        sandbox.log()
+    );
+
+    sandbox.launcher.extend(
+        [
+            "INFLUXDB_HTTP_HTTPS_ENABLED=false",
+            "INFLUXDB_HTTP_BIND_ADDRESS=:8087",
+        ]
+        .map(String::from),
+    );
+    assert_eq!(setting(&sandbox, "server", "port"), 8086.into());
+
+    fs::remove_file(
+        files
+            .path()
+            .join("hyperbytedb/meta/ignores-influxdb1-address"),
+    )
+    .unwrap();
+    assert_eq!(setting(&sandbox, "server", "port"), 8087.into());
+}

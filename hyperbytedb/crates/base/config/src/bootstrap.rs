@@ -1,5 +1,8 @@
 //! The environment variables with which InfluxDB's container image creates a database and users on its first start.
 
+/// The variable that names the directory with the init scripts.
+pub const SCRIPTS_VARIABLE: &str = "HYPERBYTEDB_INIT_DIR";
+
 /// The non-admin users to create: each entry is a variable name and the user's privilege on the database.
 pub const USERS: [(&str, &str); 3] = [
     ("USER", "ALL"),

@@ -53,6 +53,20 @@ pub fn find_usual_influxdb_file(home: Option<&Path>) -> Option<PathBuf> {
         .find(|path| path.exists())
 }
 
+/// How a node in the place of InfluxDB 2.x reads the settings for its address and its TLS.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct V2Rules<'a> {
+    /// It takes the place of the variable for the address.
+    pub address: Option<&'a str>,
+    /// Leaves out the address and the TLS of a 1.x, as InfluxDB 2.x has done.
+    pub ignores_v1_server: bool,
+}
+
+/// Returns true for a key of 1.x that decides how clients reach the server.
+fn is_server_key(key: &str) -> bool {
+    key == "http.bind-address" || key.starts_with("http.https-") || key.starts_with("tls.")
+}
+
 /// InfluxDB's settings for this process.
 pub struct InfluxDbSettings {
     pub converted: ConvertedConfig,
@@ -65,26 +79,29 @@ pub struct InfluxDbSettings {
 }
 
 impl InfluxDbSettings {
-    /// Reads the environment of this process and the file that it names. `v2_address` takes the place of the variable for
-    /// the address of InfluxDB 2.x.
+    /// Reads the environment of this process and the file that it names.
     ///
     /// # Errors
     /// When the file cannot be read or is not TOML.
-    pub fn load(v2_address: Option<&str>) -> Result<Self, String> {
+    pub fn load(v2_rules: V2Rules<'_>) -> Result<Self, String> {
         let to_string = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
         let mut environment: BTreeMap<String, String> = std::env::vars_os()
             .map(|(name, value)| (to_string(name), to_string(value)))
             .filter(|(_, value)| !value.is_empty())
             .collect();
-        environment
-            .extend(v2_address.map(|address| (BIND_VARIABLE.to_string(), address.to_string())));
+        environment.extend(
+            v2_rules
+                .address
+                .map(|address| (BIND_VARIABLE.to_string(), address.to_string())),
+        );
         let file = match environment.get(CONFIG_PATH_VARIABLE) {
+            // The owner need not have set the variable, since `influxd` and our images do.
             Some(path) => read_file(path)
-                .map_err(|error| format!("{CONFIG_PATH_VARIABLE}: {path}: {error}"))?,
+                .map_err(|error| format!("InfluxDB's configuration file {path}: {error}"))?,
             None => Table::new(),
         };
 
-        let mut settings = Self::new(&file, environment);
+        let mut settings = Self::with_rules(&file, environment, v2_rules);
         if volume::is_in_image() {
             settings.lift_unenforced_limits();
         }
@@ -108,6 +125,14 @@ impl InfluxDbSettings {
     }
 
     pub(super) fn new(file: &Table, environment: BTreeMap<String, String>) -> Self {
+        Self::with_rules(file, environment, V2Rules::default())
+    }
+
+    fn with_rules(
+        file: &Table,
+        environment: BTreeMap<String, String>,
+        v2_rules: V2Rules<'_>,
+    ) -> Self {
         let mut keys = flatten(file);
         let mut native = NativeFile::default();
         if is_native_file(&keys) {
@@ -128,6 +153,14 @@ impl InfluxDbSettings {
         let unread = unread_keys.chain(unread_variables).collect();
 
         variables.apply(&mut keys);
+        let leftovers: Vec<String> = keys
+            .extract_if(.., |key, _| {
+                v2_rules.ignores_v1_server && is_server_key(key)
+            })
+            .map(|(key, _)| {
+                format!("{key}: InfluxDB 2.x has ignored this setting of 1.x, and so does the node")
+            })
+            .collect();
         if let Some(address) = environment.get(BIND_VARIABLE) {
             keys.insert("http.bind-address".to_string(), address.as_str().into());
         }
@@ -152,7 +185,7 @@ impl InfluxDbSettings {
 
         let unknown = variables.unknown.iter();
         let warnings = unknown.map(|name| format!("{name}: InfluxDB has no such variable"));
-        converted.unsupported.extend(warnings);
+        converted.unsupported.extend(warnings.chain(leftovers));
 
         Self {
             converted,
@@ -190,7 +223,7 @@ impl InfluxDbSettings {
     /// Warnings about settings that have no effect.
     pub fn warnings(&self, config: &Config) -> Vec<String> {
         let mut warnings = self.converted.unsupported.clone();
-        warnings.extend(self.v2.warnings());
+        warnings.extend(self.v2.warnings(config));
         if !config.auth.enabled && self.environment.contains_key("INFLUXDB_ADMIN_USER") {
             warnings.push(
                 "INFLUXDB_ADMIN_USER: `influxd run` and `serve` create no user and anybody has access, as in \
@@ -298,13 +331,12 @@ impl InfluxDbSettings {
 }
 
 pub(super) fn read_file(path: &str) -> Result<Table, String> {
-    let text = match std::fs::read_to_string(path) {
+    let text = match influxdb_conf::read_text(Path::new(path)) {
         Err(error) if error.kind() == ErrorKind::NotFound && path == IMAGE_CONFIG_PATH => {
             String::new()
         }
         text => text.map_err(|error| error.to_string())?,
     };
-    let text = text.trim_start_matches('\u{feff}');
     text.parse()
-        .map_err(|error| describe_toml_error(text, &error))
+        .map_err(|error| describe_toml_error(&text, &error))
 }

@@ -4,6 +4,8 @@
 //! does a mount on its volume's path, which is all there is if the server was set up in the browser.
 
 pub(crate) mod settings;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -17,8 +19,9 @@ use self::settings::{
 pub use self::settings::{Effect, SETTINGS, is_unmet, variable_name};
 use super::Config;
 use super::convert::set_key;
+use super::mounts::{self, Backing};
 use super::sources::Settings;
-use super::volume::{IMAGE_VARIABLE, has_store, is_on_volume};
+use super::volume::{IMAGE_VARIABLE, MIGRATED_DIRECTORY, SUBDIRECTORY, has_store, twins};
 
 /// The prefix of the variables with which InfluxDB's image sets up a new server.
 pub const INIT_PREFIX: &str = "DOCKER_INFLUXDB_INIT_";
@@ -27,6 +30,11 @@ pub const IMAGE_DATA_ROOT: &str = "/var/lib/hyperbytedb";
 /// A file in the catalog's directory. It marks a node that has followed the address in InfluxDB's file from its first
 /// start. Earlier versions ignored that address, and their nodes must stay where their clients find them.
 pub const FOLLOWS_FILE_MARKER: &str = "follows-influxdb2-address";
+/// Another such file. It marks a node that has ignored the address and the TLS of a 1.x from its takeover of a 2.x on. Nodes
+/// without it have followed those settings, and so have their clients.
+pub const IGNORES_V1_MARKER: &str = "ignores-influxdb1-address";
+/// The directory in the home of InfluxDB's user that has its files unless a setting moves them.
+pub(crate) const DEFAULT_DIRECTORY: &str = ".influxdbv2";
 pub(crate) const BIND_VARIABLE: &str = "INFLUXD_HTTP_BIND_ADDRESS";
 const IMAGE_VOLUME: &str = "/var/lib/influxdb2";
 pub(crate) const BOLT_NAME: &str = "influxd.bolt";
@@ -47,6 +55,56 @@ pub struct V2Server {
     pub bolt_path: Option<PathBuf>,
     /// `None` if nothing says that the engine is not beside the Bolt file.
     pub engine_path: Option<PathBuf>,
+    /// True if the node has [`IGNORES_V1_MARKER`], or will get it.
+    pub ignores_v1_server: bool,
+}
+
+/// What the decisions of this module ask about the container's volumes.
+struct Volumes<'a> {
+    backing: &'a dyn Fn(&Path) -> Backing,
+    has_catalog: &'a dyn Fn(&Path) -> bool,
+    /// Returns true if a directory has, or may have, the files of InfluxDB 2.x or the copy of them.
+    has_v2_data: &'a dyn Fn(&Path) -> bool,
+    /// The mount points that are named like [`DEFAULT_DIRECTORY`].
+    in_homes: Vec<PathBuf>,
+}
+
+fn has_v2_data(directory: &Path) -> bool {
+    [BOLT_NAME, SUBDIRECTORY]
+        .into_iter()
+        .any(|name| !matches!(directory.join(name).try_exists(), Ok(false)))
+}
+
+impl Volumes<'_> {
+    /// Returns true if what is mounted on a directory shows that the container was made for InfluxDB 2.x. Every container
+    /// of the image `drop-in` has an empty anonymous volume there.
+    fn shows_v2(&self, directory: &Path) -> bool {
+        match (self.backing)(directory) {
+            Backing::Container => false,
+            Backing::AnonymousVolume => {
+                (self.has_v2_data)(directory) || (self.has_catalog)(&directory.join("meta"))
+            }
+            Backing::OwnersVolume => true,
+        }
+    }
+
+    /// The directory of the Bolt file if no setting names one. Some images of InfluxDB leave it in the user's home, where
+    /// others keep only the settings of `influx`.
+    fn default_directory(&self) -> &Path {
+        let usual = Path::new(IMAGE_VOLUME);
+        let is_decided = (self.has_v2_data)(usual)
+            || (self.has_catalog)(&usual.join("meta"))
+            || ["", SUBDIRECTORY, MIGRATED_DIRECTORY]
+                .into_iter()
+                .any(|name| {
+                    (self.has_catalog)(&Path::new(IMAGE_DATA_ROOT).join(name).join("meta"))
+                });
+
+        self.in_homes
+            .iter()
+            .find(|directory| !is_decided && (self.has_v2_data)(directory))
+            .map_or(usual, PathBuf::as_path)
+    }
 }
 
 fn has_image_directories(environment: &BTreeMap<String, String>) -> bool {
@@ -90,7 +148,18 @@ pub(crate) struct V2Container {
 
 impl V2Container {
     pub fn detect(environment: &BTreeMap<String, String>) -> Self {
-        let is_in_container = has_image_paths(environment, &has_store)
+        let volumes = Volumes {
+            backing: &|path| mounts::backing(&twins::resolve(path)),
+            has_catalog: &|path| has_store(&twins::resolve(path)),
+            has_v2_data: &has_v2_data,
+            in_homes: mounts::read_table()
+                .into_iter()
+                .map(|mount| mount.point)
+                .filter(|point| point.ends_with(DEFAULT_DIRECTORY))
+                .collect(),
+        };
+
+        let is_in_container = has_image_paths(environment, volumes.has_catalog)
             || environment.keys().any(|name| name.starts_with(INIT_PREFIX));
         let path = environment.get(CONFIG_VARIABLE).map(String::as_str);
         let path = path.or(is_in_container.then_some(IMAGE_CONFIG_DIRECTORY));
@@ -101,34 +170,37 @@ impl V2Container {
         let file = file.ok().flatten().unwrap_or_default();
         Self {
             file_error,
-            ..Self::from_mounts(environment, file, &is_on_volume, &has_store)
+            ..Self::from_mounts(environment, file, &volumes)
         }
     }
 
     fn from_mounts(
         environment: &BTreeMap<String, String>,
         mut settings: V2Settings,
-        is_on_volume: &dyn Fn(&Path) -> bool,
-        has_catalog: &dyn Fn(&Path) -> bool,
+        mounted: &Volumes<'_>,
     ) -> Self {
+        let has_catalog = mounted.has_catalog;
         let has_file = !settings.is_empty();
         settings.extend(settings::from_variables(environment));
         let path = |name: &str| {
             settings
                 .get(name)
-                .map(|setting| PathBuf::from(&setting.value))
+                .map(|setting| twins::resolve(Path::new(&setting.value)))
         };
 
         let is_in_image = has_image_paths(environment, has_catalog);
         let usual = Path::new(IMAGE_VOLUME);
-        let bolt_path = path(BOLT_PATH).or_else(|| is_in_image.then(|| usual.join(BOLT_NAME)));
-        let configured = bolt_path.as_deref().and_then(Path::parent);
-        let candidates = configured.into_iter().chain([usual]);
-        let volumes: Vec<&Path> = candidates
-            .filter(|volume| is_in_image && is_on_volume(volume))
+        let own_meta = Path::new(IMAGE_DATA_ROOT).join("meta");
+        let bolt_path = path(BOLT_PATH)
+            .or_else(|| is_in_image.then(|| mounted.default_directory().join(BOLT_NAME)));
+        let volumes: Vec<&Path> = bolt_path
+            .as_deref()
+            .and_then(Path::parent)
+            .into_iter()
+            .chain([usual])
+            .filter(|volume| is_in_image && mounted.shows_v2(volume))
             .collect();
 
-        let own_meta = Path::new(IMAGE_DATA_ROOT).join("meta");
         // A node that has data keeps its directories, wherever the settings point now.
         let mut data_root = volumes
             .iter()
@@ -136,7 +208,12 @@ impl V2Container {
         if data_root.is_none() && !volumes.is_empty() && !has_catalog(&own_meta) {
             data_root = volumes.first();
         }
-        if data_root.is_some() && (is_on_volume(&own_meta) || !has_image_directories(environment)) {
+        let claim = |meta_dir: &Path| (has_catalog(meta_dir), (mounted.backing)(meta_dir));
+        let prefers_own = match claim(&own_meta) {
+            (_, Backing::Container) | (false, Backing::AnonymousVolume) => false,
+            own => data_root.is_some_and(|root| own >= claim(&root.join("meta"))),
+        };
+        if prefers_own || !has_image_directories(environment) {
             data_root = None;
         }
 
@@ -156,6 +233,7 @@ impl V2Container {
                     || has_file,
                 engine_path: path(ENGINE_PATH).or(usual_engine),
                 bolt_path: bolt_path.clone(),
+                ignores_v1_server: false,
             },
             settings,
             file_error: None,
@@ -188,9 +266,13 @@ impl V2Container {
         }
     }
 
+    fn tls_files(&self) -> [Option<&Setting>; 2] {
+        TLS_FILES.map(|name| self.settings.get(name))
+    }
+
     /// Turns TLS on if both the certificate and the key are given, as InfluxDB does.
     pub fn apply_tls(&self, settings: &mut Table) {
-        if let [Some(certificate), Some(key)] = TLS_FILES.map(|name| self.settings.get(name)) {
+        if let [Some(certificate), Some(key)] = self.tls_files() {
             set_key(settings, "server.tls_enabled", true);
             set_key(settings, "server.tls_cert_path", certificate.value.as_str());
             set_key(settings, "server.tls_key_path", key.value.as_str());
@@ -207,11 +289,8 @@ impl V2Container {
         }
         errors.extend(self.file_error.clone());
         let is_encrypted = config.server.tls_enabled;
-        let mut files = TLS_FILES.iter().filter_map(|name| self.settings.get(*name));
-        if let Some(Setting { origin, .. }) = files.next() {
-            if files.next().is_none() && !is_encrypted {
-                errors.push(format!("{origin} asks for TLS, which needs both tls-cert and tls-key; set the other one too"));
-            } else if !is_encrypted {
+        if let [Some(Setting { origin, .. }), Some(_)] = self.tls_files() {
+            if !is_encrypted {
                 errors.push(format!("{origin} asks for TLS, but server.tls_enabled = false overrides it; remove one of the two"));
             } else if config.cluster.enabled && !settings.is_set_by_owner("server.tls_enabled") {
                 errors.push(format!(
@@ -228,7 +307,7 @@ impl V2Container {
     }
 
     /// Warnings about settings of 2.x that have no effect.
-    pub fn warnings(&self) -> Vec<String> {
+    pub fn warnings(&self, config: &Config) -> Vec<String> {
         let settings = self.settings.iter().filter(|_| self.server.is_replaced);
         let warnings = settings.filter_map(|(name, setting)| {
             let origin = &setting.origin;
@@ -241,81 +320,15 @@ impl V2Container {
             is_unmet(name, &setting.value)
                 .then(|| format!("{origin}: the node does not read this setting of InfluxDB 2.x"))
         });
-        warnings.collect()
-    }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn settings_for(variables: &[(&str, &str)], mounts: &[&str]) -> (bool, Option<String>) {
-        settings_with_data(variables, mounts, "/nowhere")
-    }
-
-    /// Whether authentication is on, and the catalog's directory if it moves.
-    fn settings_with_data(
-        variables: &[(&str, &str)],
-        mounts: &[&str],
-        data: &str,
-    ) -> (bool, Option<String>) {
-        let image = DIRECTORIES
-            .map(|(name, directory, _)| (name.into(), format!("{IMAGE_DATA_ROOT}/{directory}")));
-        let mut environment = BTreeMap::from(image);
-        environment.extend(
-            variables
-                .iter()
-                .map(|(name, value)| (name.to_string(), value.to_string())),
-        );
-        let is_on_volume = |path: &Path| mounts.iter().any(|mount| path.starts_with(mount));
-        let mut settings = Table::new();
-        let has_catalog = |path: &Path| path.starts_with(data);
-        V2Container::from_mounts(&environment, V2Settings::new(), &is_on_volume, &has_catalog)
-            .apply(&mut settings);
-        let directory = settings
-            .get("storage")
-            .and_then(|keys| keys["meta_dir"].as_str());
-        (settings.contains_key("auth"), directory.map(str::to_string))
-    }
-
-    #[test]
-    fn volume_of_influxdb_2_requires_credentials_and_holds_the_data_unless_ours_is_mounted() {
-        let volume = "/var/lib/influxdb2";
-        let moved = |root: &str| (true, Some(format!("{root}/meta")));
-        assert_eq!(settings_for(&[], &[]), (false, None));
-        assert_eq!(settings_for(&[], &[IMAGE_DATA_ROOT]), (false, None));
-        assert_eq!(settings_for(&[], &[volume]), moved(volume));
-        assert_eq!(settings_for(&[], &[volume, IMAGE_DATA_ROOT]), (true, None));
-        let elsewhere = [("INFLUXD_BOLT_PATH", "/data/influxd.bolt")];
-        assert_eq!(settings_for(&elsewhere, &["/data"]), moved("/data"));
-        let init = [("DOCKER_INFLUXDB_INIT_MODE", "setup")];
-        assert_eq!(settings_for(&init, &[]), (true, None));
-    }
-
-    #[test]
-    fn variable_that_is_left_over_from_1x_opens_only_a_node_that_was_open_before() {
-        let leftover = [
-            (IMAGE_VARIABLE, "true"),
-            ("INFLUXDB_DATA_DIR", "/var/lib/influxdb/data"),
-        ];
-
-        assert_eq!(settings_for(&leftover, &[IMAGE_VOLUME]), (true, None));
-        assert_eq!(
-            settings_with_data(&leftover, &[IMAGE_VOLUME], IMAGE_DATA_ROOT),
-            (false, None)
-        );
-    }
-
-    #[test]
-    fn node_with_data_keeps_its_directories_and_still_requires_credentials() {
-        let elsewhere = [("INFLUXD_BOLT_PATH", "/data/influxd.bolt")];
-        for (data, expected) in [
-            ("/nowhere", Some("/data/meta")),
-            (IMAGE_VOLUME, Some("/var/lib/influxdb2/meta")),
-            (IMAGE_DATA_ROOT, None),
-        ] {
-            let settings = settings_with_data(&elsewhere, &["/data", IMAGE_VOLUME], data);
-            assert_eq!(settings, (true, expected.map(str::to_string)));
-        }
+        // `influxd upgrade` writes a certificate without a key.
+        let half_of_tls = match self.tls_files() {
+            [Some(only), None] | [None, Some(only)] if !config.server.tls_enabled => Some(format!(
+                "{}: the node serves plain HTTP, as InfluxDB does unless both tls-cert and tls-key are set",
+                only.origin
+            )),
+            _ => None,
+        };
+        warnings.chain(half_of_tls).collect()
     }
 }

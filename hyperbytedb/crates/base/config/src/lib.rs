@@ -15,8 +15,10 @@ pub mod influxdb2;
 mod keys;
 mod limits;
 mod listeners;
+pub mod local_key;
 mod memory;
 mod monitoring;
+mod mounts;
 mod native_file;
 pub mod notifications;
 mod oversights;
@@ -37,7 +39,7 @@ use std::path::{Path, PathBuf};
 
 use proto::config::KeySpellings;
 
-use self::influxdb::InfluxDbSettings;
+use self::influxdb::{InfluxDbSettings, V2Rules};
 use self::sources::Settings;
 use self::takeover_file::TakeoverFile;
 
@@ -123,15 +125,18 @@ pub fn load(file: Option<&Path>) -> Result<Config, ConfigError> {
 /// # Errors
 /// Like [`load`].
 pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigError> {
-    let (mut influxdb, mut settings, mut config) = read_sources(file, None, None)?;
+    let (mut influxdb, mut settings, mut config) = read_sources(file, V2Rules::default(), None)?;
 
-    // These two sources depend on the node's directory, which all others together decide.
+    // These sources depend on the node's directory, which all others together decide.
     let takeover = TakeoverFile::read(&config).map_err(|error| ConfigError(vec![error]))?;
-    let v2_address = influxdb
-        .v2
-        .address_in_file(Path::new(&config.storage.meta_dir));
-    if takeover.is_some() || v2_address.is_some() {
-        (influxdb, settings, config) = read_sources(file, v2_address, takeover.as_ref())?;
+    let meta_dir = Path::new(&config.storage.meta_dir);
+    let v2_rules = V2Rules {
+        address: influxdb.v2.address_in_file(meta_dir),
+        ignores_v1_server: meta_dir.join(influxdb2::IGNORES_V1_MARKER).exists()
+            || volume::awaits_v2_data(&config),
+    };
+    if takeover.is_some() || v2_rules != V2Rules::default() {
+        (influxdb, settings, config) = read_sources(file, v2_rules, takeover.as_ref())?;
     }
     if let Some(takeover) = &takeover {
         takeover.add_receivers(&mut config);
@@ -198,14 +203,16 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
 
 fn read_sources(
     file: Option<&Path>,
-    v2_address: Option<&str>,
+    v2_rules: V2Rules<'_>,
     takeover: Option<&TakeoverFile>,
 ) -> Result<(InfluxDbSettings, Settings, Config), ConfigError> {
-    let influxdb = InfluxDbSettings::load(v2_address).map_err(|error| ConfigError(vec![error]))?;
-    let settings = Settings::load(&influxdb, takeover, file).map_err(ConfigError)?;
+    let influxdb = InfluxDbSettings::load(v2_rules).map_err(|error| ConfigError(vec![error]))?;
+    let mut settings = Settings::load(&influxdb, takeover, file).map_err(ConfigError)?;
+    volume::twins::resolve_settings(&mut settings.all);
     let mut config = deserialize::to_config(&settings.all).map_err(ConfigError)?;
 
     config.influxdb2 = influxdb.v2.server.clone();
+    config.influxdb2.ignores_v1_server = v2_rules.ignores_v1_server;
     volume::place_directories(&mut config, &|key| settings.is_set_by_owner(key));
     Ok((influxdb, settings, config))
 }
@@ -239,6 +246,7 @@ impl Config {
                 "services",
                 "storage",
                 "subscriber",
+                "takeover",
             ],
         }
     }

@@ -3,6 +3,7 @@
 //! The file lies beside the node's directories, so the owner adds no variable. It overrides InfluxDB's settings, because a
 //! leftover `auth-enabled = false` of 1.x must never open a node that has come from 2.x. Only our own keys override it.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -23,10 +24,21 @@ const HEADER: &str = "\
 ";
 
 /// The text of the file. `receivers` are the origins to which InfluxDB's active tasks send. `config` is the node's
-/// configuration without the file.
+/// configuration. If that has the file of an earlier takeover, its settings stay, since they hide what has caused them.
 #[must_use]
 pub fn text(is_v2: bool, receivers: &[String], config: &Config) -> String {
-    let mut settings = Table::new();
+    // The configuration has been loaded, so this file could be read.
+    let earlier = TakeoverFile::read(config).ok().flatten();
+    let origins: BTreeSet<&str> = earlier
+        .iter()
+        .flat_map(TakeoverFile::receivers)
+        .chain(receivers.iter().map(String::as_str))
+        .collect();
+    let mut settings = earlier
+        .as_ref()
+        .map(|file| file.settings.clone())
+        .unwrap_or_default();
+
     // InfluxDB 1.x has settings of its own for authentication, which the node goes on reading.
     if is_v2 {
         set_key(&mut settings, "auth.enabled", true);
@@ -45,11 +57,11 @@ pub fn text(is_v2: bool, receivers: &[String], config: &Config) -> String {
             set_key(&mut settings, "auth.jwt_secret", "");
         }
     }
-    if !receivers.is_empty() {
+    if !origins.is_empty() {
         set_key(
             &mut settings,
             "notifications.allowed_origins",
-            receivers.to_vec(),
+            Vec::from_iter(origins),
         );
     }
     format!("{HEADER}{settings}")
@@ -86,17 +98,18 @@ impl TakeoverFile {
         Ok(Some(Self { path, settings }))
     }
 
-    /// Adds the file's receivers to those that the owner allows.
-    pub fn add_receivers(&self, config: &mut Config) {
-        let receivers = self
-            .settings
+    fn receivers(&self) -> impl Iterator<Item = &str> {
+        self.settings
             .get("notifications")
             .and_then(|section| section.get("allowed_origins")?.as_array())
             .into_iter()
             .flatten()
-            .filter_map(Value::as_str);
+            .filter_map(Value::as_str)
+    }
 
-        for receiver in receivers {
+    /// Adds the file's receivers to those that the owner allows.
+    pub fn add_receivers(&self, config: &mut Config) {
+        for receiver in self.receivers() {
             let is_listed = config
                 .notifications
                 .allowed_origins

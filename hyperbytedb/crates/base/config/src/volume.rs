@@ -8,19 +8,24 @@
 mod account;
 mod choice;
 mod layout;
+pub(crate) mod twins;
+mod warnings;
 
 use std::fs;
 use std::io::ErrorKind;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-pub use self::account::{Account, account_after_root};
+use influxdb_conf::InfluxDbDirectories;
+
+pub use self::account::{Account, account_after_root, may_give_files_away};
 pub use self::choice::Obstacle;
 use self::choice::{DirectoryChoice, DirectoryFacts, SourceVersion, StartChoice, StartFacts};
-pub use self::layout::InfluxDbDirectories;
 use self::layout::{DirectoryKind, InfluxDbLayout};
+pub use self::twins::find_influxdb_path;
+pub use self::warnings::warnings;
 use crate::influxdb2::{BOLT_NAME, IMAGE_DATA_ROOT};
-use crate::{Config, Storage};
+use crate::mounts::{Backing, backing, device, is_on_volume};
+use crate::{Config, Storage, takeover_file};
 
 /// The variable that our images set. Elsewhere, InfluxDB's files may belong to a service that is still in use, so a node
 /// never takes over by itself.
@@ -28,9 +33,9 @@ pub(crate) const IMAGE_VARIABLE: &str = "HYPERBYTEDB_IN_IMAGE";
 /// The variable that lets a new node start although an InfluxDB's files are nearby.
 pub const IGNORE_VARIABLE: &str = "HYPERBYTEDB_IGNORE_INFLUXDB_FILES";
 /// The directory on a volume for a node that cannot use the volume itself.
-const SUBDIRECTORY: &str = "hyperbytedb";
+pub(crate) const SUBDIRECTORY: &str = "hyperbytedb";
 /// The directory on a volume that messages suggest for a migration by hand. A node uses it only if its settings say so.
-const MIGRATED_DIRECTORY: &str = "migrated";
+pub(crate) const MIGRATED_DIRECTORY: &str = "migrated";
 
 /// The files of an InfluxDB.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,12 +56,18 @@ pub enum StartPlan {
     TakeOver {
         source: InfluxDbFiles,
         target: PathBuf,
+        /// The files of a 1.x that lie beside a `source` of 2.x.
+        passed_over: Option<InfluxDbDirectories>,
     },
     /// The owner must migrate `source` into `target`.
     Refuse {
         source: InfluxDbFiles,
         target: PathBuf,
         obstacle: Obstacle,
+    },
+    /// The node has begun empty on an anonymous volume, and would ignore this one, which the owner has mounted since.
+    HiddenVolume {
+        volume: PathBuf,
     },
     /// The node would keep directories in the container that InfluxDB's image kept on a volume.
     UnusedVolume {
@@ -95,6 +106,14 @@ impl InfluxDbFiles {
             Self::V1(_) => SourceVersion::V1,
             Self::V2 { .. } => SourceVersion::V2,
         }
+    }
+}
+
+impl Config {
+    /// Returns true if the node's directories are a part of something that may have other data too.
+    #[must_use]
+    pub fn has_cluster_or_s3(&self) -> bool {
+        self.cluster.enabled || self.storage.backend == "s3"
     }
 }
 
@@ -149,13 +168,13 @@ pub(crate) fn place_directories(config: &mut Config, is_set: &dyn Fn(&str) -> bo
 
 /// Finds a node with relative paths that the default image has started, which works in another directory than `drop-in`.
 fn follow_default_image(storage: &mut Storage) {
-    let working_directory = Path::new(IMAGE_DATA_ROOT);
-    if storage.has_catalog() || !has_store(&working_directory.join(&storage.meta_dir)) {
+    let locate = |directory: &str| twins::resolve(&Path::new(IMAGE_DATA_ROOT).join(directory));
+    if storage.has_catalog() || !has_store(&locate(&storage.meta_dir)) {
         return;
     }
 
     for kind in DirectoryKind::ALL {
-        let directory = working_directory.join(kind.setting(storage));
+        let directory = locate(kind.setting(storage));
         kind.set(storage, &directory);
     }
 }
@@ -220,7 +239,8 @@ fn existing_subdirectory(config: &Config, layout: &InfluxDbLayout) -> Option<Pat
     let volumes = bolts
         .iter()
         .filter_map(|bolt| bolt.parent())
-        .chain(data_dirs.iter().map(|data| volume_around(data)));
+        // The mounts may have been others when the subdirectory was made.
+        .chain(data_dirs.iter().flat_map(|data| data.ancestors().take(2)));
 
     let has_node_directory = |root: &PathBuf| {
         DirectoryKind::ALL
@@ -261,7 +281,9 @@ pub fn plan_start(config: &Config) -> StartPlan {
     // The two servers' files must never mix.
     let is_mixed = DirectoryKind::Meta.is_at(layout.node_dir(DirectoryKind::Meta));
     if config.storage.has_catalog() && !is_mixed {
-        return StartPlan::Serve;
+        return find_hidden_volume(config, &layout).map_or(StartPlan::Serve, |volume| {
+            StartPlan::HiddenVolume { volume }
+        });
     }
     // A catalog that another user has made is not lost. The check of the permissions says how to reach it.
     if config
@@ -293,11 +315,17 @@ pub fn plan_start(config: &Config) -> StartPlan {
         is_root_vacant: root.as_deref().is_some_and(is_vacant),
         is_root_subdirectory: root == Some(source.volume().join(SUBDIRECTORY)),
         expects_v2: config.influxdb2.is_replaced,
-        has_cluster_or_s3: config.cluster.enabled || config.storage.backend == "s3",
+        has_cluster_or_s3: config.has_cluster_or_s3(),
     });
 
     match (choice, root) {
-        (StartChoice::TakeOver, Some(target)) => StartPlan::TakeOver { source, target },
+        (StartChoice::TakeOver, Some(target)) => StartPlan::TakeOver {
+            passed_over: layout
+                .find_files()
+                .filter(|v1| source.is_v2() && v1.meta_db().exists()),
+            source,
+            target,
+        },
         (StartChoice::RefuseForRoot(obstacle), Some(target)) => StartPlan::Refuse {
             source,
             target,
@@ -311,6 +339,27 @@ pub fn plan_start(config: &Config) -> StartPlan {
     }
 }
 
+/// Compose hands an anonymous volume on, also after the owner has mounted the one that had been missing.
+fn find_hidden_volume(config: &Config, layout: &InfluxDbLayout) -> Option<PathBuf> {
+    let meta_dir = layout.node_dir(DirectoryKind::Meta);
+    let has_taken_over = meta_dir.with_file_name(takeover_file::FILE_NAME).exists();
+    if !may_take_over() || !is_anonymous(meta_dir) || has_taken_over {
+        return None;
+    }
+
+    let of_influxdb = find_source(config, layout).map(|source| source.volume().into());
+    of_influxdb
+        .into_iter()
+        .chain(existing_subdirectory(config, layout))
+        .find(|volume| backing(volume) == Backing::OwnersVolume)
+}
+
+/// Returns true if a path is on a volume that only the container which has it can give to another.
+#[must_use]
+pub fn is_anonymous(path: &Path) -> bool {
+    is_in_image() && backing(path) == Backing::AnonymousVolume
+}
+
 pub(crate) fn is_in_image() -> bool {
     is_on(IMAGE_VARIABLE)
 }
@@ -321,40 +370,17 @@ pub fn may_take_over() -> bool {
     is_in_image() && !is_on(IGNORE_VARIABLE)
 }
 
+/// Returns true if the node is new, and will get the data of an InfluxDB 2.x, by itself or by the owner's command.
+pub(crate) fn awaits_v2_data(config: &Config) -> bool {
+    may_take_over()
+        && !config.storage.has_catalog()
+        && find_source(config, &InfluxDbLayout::read(config)).is_some_and(|source| source.is_v2())
+}
+
 /// Returns true if a node in this container would take over InfluxDB's data into `target`.
 #[must_use]
 pub fn is_takeover_target(config: &Config, target: &Path) -> bool {
     is_in_image() && config.storage.common_root().as_deref() == Some(target)
-}
-
-/// Warnings about the volumes of a container, for a node that is about to start.
-#[must_use]
-pub fn warnings(config: &Config) -> Vec<String> {
-    if !is_in_image() {
-        return Vec::new();
-    }
-
-    let mut warnings = Vec::new();
-    if let Some(directory) = directories_in_container(&config.storage).first()
-        && !config.storage.has_catalog()
-    {
-        warnings.push(format!(
-            "{directory} is not on a volume, so this node's data will be lost with the container. If the container has run \
-             InfluxDB before, its data is still on an anonymous volume: see docs/reference/drop-in.md#a-service-without-a-volume"
-        ));
-    }
-
-    let layout = InfluxDbLayout::read(config);
-    if let Some(root) = existing_subdirectory(config, &layout)
-        && has_store(&root.join("meta"))
-        && !layout.node_dir(DirectoryKind::Meta).starts_with(&root)
-    {
-        warnings.push(format!(
-            "{} has the data of another node, which this one does not serve; `hyperbytedb restore --merge --from` can add its points",
-            root.display()
-        ));
-    }
-    warnings
 }
 
 /// Returns true if a directory can be given this path by a rename.
@@ -406,15 +432,18 @@ fn bolt_candidates(config: &Config, layout: &InfluxDbLayout) -> Vec<PathBuf> {
         .collect()
 }
 
-/// Finds the directories that our image would keep in the container, while InfluxDB's image kept them on a volume.
+/// Finds the directories that our image would keep in a place that does not last as long as InfluxDB's.
 fn find_unused_volumes(layout: &InfluxDbLayout) -> Vec<UnusedVolume> {
+    let is_catalog_there = !has_store(layout.node_dir(DirectoryKind::Meta))
+        && layout
+            .configured(DirectoryKind::Meta)
+            .is_some_and(|meta| has_store(&meta) && is_on_volume(&meta));
+
     let unused = DirectoryKind::ALL.into_iter().filter_map(|kind| {
         let influxdb_directory = layout.configured(kind)?;
         let node_directory = layout.node_dir(kind);
-        let is_image_default = layout.variable(kind) == Some(node_directory)
-            && node_directory.starts_with(IMAGE_DATA_ROOT);
-        let is_unused =
-            is_image_default && !is_on_volume(node_directory) && is_on_volume(&influxdb_directory);
+        let is_unused = layout.is_image_default(kind)
+            && (is_catalog_there || backing(node_directory) < backing(&influxdb_directory));
 
         is_unused.then(|| UnusedVolume {
             variable: kind.variable(),
@@ -438,19 +467,9 @@ fn directories_in_container(storage: &Storage) -> Vec<&str> {
 fn volume_around(data_dir: &Path) -> &Path {
     data_dir
         .parent()
-        .filter(|parent| device(parent) == device(data_dir))
+        // An anonymous volume shares its device with named ones.
+        .filter(|parent| device(parent) == device(data_dir) && backing(parent) >= backing(data_dir))
         .unwrap_or(data_dir)
-}
-
-/// Returns true if a path is, or would be, on another file system than the image's own directories.
-pub(crate) fn is_on_volume(path: &Path) -> bool {
-    device(path) != device(Path::new("/var/lib"))
-}
-
-/// The file system that holds a path, or would hold it if it were created.
-fn device(path: &Path) -> Option<u64> {
-    let mut ancestors = path.ancestors();
-    ancestors.find_map(|path| Some(fs::metadata(path).ok()?.dev()))
 }
 
 /// Returns true if a directory has a catalog or a WAL.

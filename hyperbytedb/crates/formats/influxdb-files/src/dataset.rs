@@ -72,12 +72,12 @@ impl UnreadPath {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum UnreadReason {
-    #[error("the shard is not listed in meta.db, so InfluxDB does not read it either")]
+    #[error("the shard is not listed in the metadata, so InfluxDB does not read it either")]
     NotInMeta,
     #[error("the shard has expired: InfluxDB no longer reads it and is about to remove it")]
     Expired,
     #[error(
-        "the shard is newer than meta.db, or meta.db is corrupt: make the copy or the backup again"
+        "the shard is newer than the metadata, or that is corrupt: make the copy or the backup again"
     )]
     NewerThanMeta,
     #[error("it contains unknown fields: it is corrupt, or from an InfluxDB later than 1.13")]
@@ -98,7 +98,7 @@ pub enum UnreadReason {
 /// When a directory is missing, a file cannot be read, or `meta.db` or a manifest is corrupt.
 pub fn open(source: &InfluxSource) -> Result<Dataset, Error> {
     match source {
-        InfluxSource::Directories { meta, data, wal } => directory::open(meta, data, wal),
+        InfluxSource::Directories(directories) => directory::open(directories),
         InfluxSource::Backup { path, scratch_dir } => backup::open(path, scratch_dir, false),
         InfluxSource::V2Directories { bolt, data, wal } => v2::open_directory(bolt, data, wal),
         InfluxSource::V2Backup { path, scratch_dir } => backup::v2::open(path, scratch_dir),

@@ -8,6 +8,8 @@ use std::fs::{self, File};
 use std::io::{BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use influxdb_conf::InfluxDbDirectories;
+
 use crate::dataset::{metadata_corrupt, modified_at, read};
 use crate::files::ShardFiles;
 use crate::precreation::{PolicyActivity, was_never_written};
@@ -20,12 +22,10 @@ use crate::v2::BOLT_NAME;
 use crate::wal::{ShardWal, WalReader};
 use crate::{Corruption, CorruptionKind, Dataset, Error, Shard, UnreadPath, UnreadReason};
 
-/// The end of the warning about a server that is still running.
-pub const STOP_ADVICE: &str = "stop it before the final run";
-
 /// Reads the schema and finds the shards. Directories of shards that are not live in `meta.db` are reported as unread.
-pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<Dataset, Error> {
-    let meta_path = meta.join("meta.db");
+pub(crate) fn open(directories: &InfluxDbDirectories) -> Result<Dataset, Error> {
+    let InfluxDbDirectories { meta, data, wal } = directories;
+    let meta_path = directories.meta_db();
     let meta_db = schema::read(&read(&meta_path)?).map_err(metadata_corrupt(&meta_path))?;
     let meta_file = fs::metadata(&meta_path).map_err(Error::read(&meta_path))?;
     let mut dataset = find_dataset(&meta_path, meta_db, modified_at(&meta_file), data, wal)?;
@@ -63,18 +63,14 @@ pub(crate) fn find_dataset(
     }
     let mut unread = Vec::from_iter(meta_db.report_unknown_fields(meta_path));
     unread.extend(find_unread(data, &meta_db)?);
-    let running_server = running::find_server(&[data, wal]);
     Ok(Dataset {
         schema: meta_db.schema,
         shards,
         unread,
         taken_at: None,
-        running_server,
+        running_server: running::find_server(&[data, wal]),
         is_locked: false,
-        warnings: Vec::from_iter(running_server.map(|process| format!(
-            "{} belongs to a running InfluxDB (process {process}), so later writes and deletes are not read: {STOP_ADVICE}",
-            data.display()
-        ))),
+        warnings: Vec::new(),
         installation: None,
         incomplete_policies: HashSet::new(),
     })
@@ -210,6 +206,20 @@ pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
     ))
 }
 
+/// The TSM files in a shard's data directory that InfluxDB has renamed.
+pub(crate) fn list_set_aside(data: &Path) -> Result<Vec<PathBuf>, Error> {
+    Ok(list_directory(data)?
+        .into_iter()
+        .filter(FileInfo::is_set_aside)
+        .map(|file| file.path)
+        .collect())
+}
+
+/// Like [`find_gaps`], for the entries that the directories have now.
+pub(crate) fn list_gaps(data: &Path, wal: &Path) -> Result<Vec<Corruption>, Error> {
+    find_gaps(data, &list_directory(data)?, wal, &list_directory(wal)?)
+}
+
 /// Reports the missing parts of a shard, given its data and WAL directories and their entries. InfluxDB creates both
 /// directories whenever it opens a shard, so a missing one cannot be treated as empty. Fails if one directory is
 /// missing and the other has no points.
@@ -219,11 +229,13 @@ fn find_gaps(
     wal: &Path,
     wal_files: &[FileInfo],
 ) -> Result<Vec<Corruption>, Error> {
-    let is_bad = |entry: &&FileInfo| entry.path.to_string_lossy().ends_with(".tsm.bad");
     let quarantined =
         |entry: &FileInfo| Corruption::for_file(entry.path.clone(), CorruptionKind::Quarantined);
-    let mut corruptions: Vec<Corruption> =
-        data_files.iter().filter(is_bad).map(quarantined).collect();
+    let mut corruptions: Vec<Corruption> = data_files
+        .iter()
+        .filter(|entry| entry.is_set_aside())
+        .map(quarantined)
+        .collect();
     let has_points = |entry: &FileInfo| {
         entry.bytes > 0 && (entry.has_extension("tsm") || entry.has_extension("wal"))
     };
@@ -286,6 +298,10 @@ struct FileInfo {
 }
 
 impl FileInfo {
+    fn is_set_aside(&self) -> bool {
+        self.path.to_string_lossy().ends_with(".tsm.bad")
+    }
+
     fn has_extension(&self, extension: &str) -> bool {
         self.path
             .extension()

@@ -53,6 +53,10 @@ pub enum Error {
         "InfluxDB lists shard {id}, but it has no files at {}: either it is empty, or its files are lost or were left out of the backup (by -since, -start, -end, -shard or -skip-errors)", path.display()
     )]
     ShardMissing { id: u64, path: PathBuf },
+    #[error(
+        "InfluxDB lists shard {id}, but {} is missing, like all shards of that policy: if they are on a disk that is not mounted, mount it", path.display()
+    )]
+    ShardUnmounted { id: u64, path: PathBuf },
     #[error("{} is listed in the manifest but is missing: copy it again or make a new backup", path.display())]
     ArchiveMissing { path: PathBuf },
     #[error("{} is corrupt ({reason}): copy it again or make a new backup", path.display())]
@@ -72,6 +76,15 @@ pub enum Error {
 }
 
 impl Error {
+    /// Returns true for a shard that has no files, and so may also have no points.
+    #[must_use]
+    pub fn may_be_empty_shard(&self) -> bool {
+        matches!(
+            self,
+            Self::ShardMissing { .. } | Self::ShardUnmounted { .. }
+        )
+    }
+
     pub(crate) fn read(path: &Path) -> impl FnOnce(io::Error) -> Self {
         let path = path.to_path_buf();
         |source| Self::Read { path, source }
@@ -161,10 +174,10 @@ pub enum CorruptionKind {
     InvalidTar,
     #[error("unexpected file name in an InfluxDB backup")]
     UnknownFile,
-    #[error("some points are outside the shard's time range in meta.db")]
+    #[error("some points are outside the shard's time range in InfluxDB's metadata")]
     OutsideShard,
     #[error(
-        "InfluxDB could not read this file and renamed it: restore it from a backup, or remove it to continue without its points"
+        "InfluxDB has set this file aside, which it also does to intact ones: to include its points, rename it to end in .tsm; to continue without them, move it to a safe place"
     )]
     Quarantined,
     #[error("the data directory of the shard is missing, so only its WAL is read")]

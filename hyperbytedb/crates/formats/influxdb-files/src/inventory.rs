@@ -11,6 +11,7 @@ use std::io::{self, ErrorKind, Read};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use influxdb_conf::InfluxDbDirectories;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
@@ -39,7 +40,9 @@ impl Inventory {
     #[must_use]
     pub fn take(source: &InfluxSource) -> Option<Self> {
         let (metadata, data, wal) = match source {
-            InfluxSource::Directories { meta, data, wal } => (meta.join("meta.db"), data, wal),
+            InfluxSource::Directories(directories) => {
+                (directories.meta_db(), &directories.data, &directories.wal)
+            }
             InfluxSource::V2Directories { bolt, data, wal } => (bolt.clone(), data, wal),
             InfluxSource::Backup { .. } | InfluxSource::V2Backup { .. } => return None,
         };
@@ -64,7 +67,9 @@ impl Inventory {
         }
     }
 
-    fn take_again(&self) -> Self {
+    /// The same server's files as they are now.
+    #[must_use]
+    pub fn take_again(&self) -> Self {
         Self::list(self.metadata.clone(), self.directories.clone())
     }
 
@@ -86,16 +91,72 @@ impl Inventory {
     /// mean nothing, since the owner may remove them.
     #[must_use]
     pub fn find_growth(&self) -> Option<PathBuf> {
-        let now = self.take_again();
-        let grown = now
-            .files
-            .iter()
-            .find(|(name, size)| self.files.get(*name).is_none_or(|earlier| earlier < size))
-            .map(|(name, _)| PathBuf::from(name));
+        self.find_grown_file(|_| true)
+            .or_else(|| self.find_other_metadata())
+    }
 
-        let has_other_metadata =
-            now.metadata_sha256.is_some() && now.metadata_sha256 != self.metadata_sha256;
-        grown.or(has_other_metadata.then_some(now.metadata))
+    /// Returns a new or longer file of a database whose directory has a name for which `counts` is true.
+    pub fn find_grown_file(&self, counts: impl Fn(&str) -> bool) -> Option<PathBuf> {
+        self.take_again()
+            .files
+            .into_iter()
+            .filter(|(name, size)| self.files.get(name).is_none_or(|earlier| earlier < size))
+            .map(|(name, _)| name)
+            .find(|name| name.rsplit('/').nth(FILE_DEPTH - 1).is_some_and(&counts))
+            .map(PathBuf::from)
+    }
+
+    /// Returns the file of the metadata if its content is different now.
+    #[must_use]
+    pub fn find_other_metadata(&self) -> Option<PathBuf> {
+        let now = hash(&self.metadata).ok()?;
+        (Some(now) != self.metadata_sha256).then(|| self.metadata.clone())
+    }
+
+    /// The server whose files these are.
+    #[must_use]
+    pub fn source(&self) -> InfluxSource {
+        let [data, wal] = self.directories.clone();
+        match self.metadata.parent() {
+            Some(meta) if self.metadata.ends_with("meta.db") => {
+                let meta = meta.into();
+                InfluxSource::Directories(InfluxDbDirectories { meta, data, wal })
+            }
+            _ => {
+                let bolt = self.metadata.clone();
+                InfluxSource::V2Directories { bolt, data, wal }
+            }
+        }
+    }
+
+    /// The same files after their volume has been mounted elsewhere. `locate` gives the present path of the metadata and of
+    /// each directory.
+    #[must_use]
+    pub fn relocated(self, locate: impl Fn(&Path) -> PathBuf) -> Self {
+        let directories = self
+            .directories
+            .each_ref()
+            .map(|directory| locate(directory));
+        let relocate = |name: String| {
+            let moved = self
+                .directories
+                .iter()
+                .zip(&directories)
+                .find_map(|(old, new)| Some(new.join(Path::new(&name).strip_prefix(old).ok()?)));
+            moved.map_or(name, |path| path.to_string_lossy().into_owned())
+        };
+
+        let files = self
+            .files
+            .into_iter()
+            .map(|(name, size)| (relocate(name), size))
+            .collect();
+        Self {
+            metadata: locate(&self.metadata),
+            directories,
+            metadata_sha256: self.metadata_sha256,
+            files,
+        }
     }
 
     /// When the last of these files was changed or replaced, in seconds and nanoseconds since 1970. A file that is put back
@@ -225,8 +286,8 @@ mod tests {
             write("data/d/p/1/01-01.tsm", "points");
             write("wal/d/p/1/_00001.wal", "points");
             let [meta, data, wal] = ["meta", "data", "wal"].map(|name| root.path().join(name));
-            let inventory =
-                Inventory::take(&InfluxSource::Directories { meta, data, wal }).unwrap();
+            let directories = InfluxDbDirectories { meta, data, wal };
+            let inventory = Inventory::take(&InfluxSource::Directories(directories)).unwrap();
 
             match content {
                 Some(content) => write(name, content),

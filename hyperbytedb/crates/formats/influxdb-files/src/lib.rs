@@ -49,6 +49,7 @@ mod rows;
 mod schema;
 mod series;
 mod series_key;
+mod served;
 mod shard;
 mod source;
 mod tombstones;
@@ -58,13 +59,13 @@ mod values;
 mod wal;
 
 pub use dataset::{Dataset, UnreadPath, UnreadReason, open, open_for_restore};
-pub use directory::STOP_ADVICE;
 pub use error::{Corruption, CorruptionKind, Error};
 pub use inventory::Inventory;
 pub use rows::{Column, SeriesRows};
 pub use schema::{
     ContinuousQuery, Database, Privilege, RetentionPolicy, Schema, Subscription, User,
 };
+pub use served::{SetAsideFile, open_as_served};
 pub use shard::{Shard, ShardBatches};
 pub use source::{FindOptions, InfluxSource};
 pub use values::{FieldType, StringValues, Values};

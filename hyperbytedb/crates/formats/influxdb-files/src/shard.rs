@@ -7,7 +7,7 @@ use crate::backup::ArchiveChain;
 use crate::files::ShardFiles;
 use crate::schema::ShardMeta;
 use crate::series::SeriesReader;
-use crate::{Corruption, CorruptionKind, Error, SeriesRows, directory};
+use crate::{Corruption, CorruptionKind, Error, SeriesRows, SetAsideFile, directory};
 
 /// A shard that InfluxDB lists. It may be empty.
 #[derive(Debug, Clone)]
@@ -24,6 +24,8 @@ pub struct Shard {
     /// if all its archives are empty and a backup option may be the reason. Reading such a shard fails with
     /// [`Error::ShardMissing`], unless it was never written to.
     pub has_files: bool,
+    /// Empty unless the shard comes from [`open_as_served`](crate::open_as_served). Reading it does not report these files.
+    pub set_aside_files: Vec<SetAsideFile>,
     pub(crate) location: ShardLocation,
     /// Its path in an archive, which does not follow a change of `database` and `policy`.
     directory: PathBuf,
@@ -40,6 +42,10 @@ pub(crate) enum ShardLocation {
     NeverWritten,
     /// Holds the path where the files were expected.
     Missing(PathBuf),
+    /// It has no files, so InfluxDB serves no points from it, whether or not it ever had any.
+    AssumedEmpty,
+    /// Like `Missing`, in a policy of which so much is missing that its disk may be elsewhere.
+    Unmounted(PathBuf),
 }
 
 impl Shard {
@@ -55,6 +61,7 @@ impl Shard {
                 location,
                 ShardLocation::NeverWritten | ShardLocation::Missing(_)
             ),
+            set_aside_files: Vec::new(),
             location,
             directory: meta.directory(),
         }
@@ -72,24 +79,63 @@ impl Shard {
     /// When files are missing or cannot be opened or unpacked, when a compressed archive is corrupt, or when a running
     /// InfluxDB changes files meanwhile. Corruption that leaves the rest readable is yielded by the iterator instead.
     pub fn read(&self) -> Result<ShardBatches, Error> {
-        let (files, path) = match &self.location {
+        let (mut files, path) = match &self.location {
             ShardLocation::Directories { data, wal } => {
                 (directory::open_shard(data, wal)?, data.as_path())
             }
             ShardLocation::Archives(chain) => (chain.unpack(&self.directory)?, chain.path()),
-            ShardLocation::NeverWritten => (ShardFiles::default(), Path::new("")),
-            ShardLocation::Missing(path) => {
-                let id = self.id;
-                let path = path.clone();
-                return Err(Error::ShardMissing { id, path });
+            _ => {
+                self.check_is_not_missing()?;
+                (ShardFiles::default(), Path::new(""))
             }
         };
-        Ok(ShardBatches {
-            files,
-            series: None,
-            path: path.to_path_buf(),
-            time_range: Some(self.start..self.end),
-        })
+
+        files
+            .corruptions
+            .retain(|corruption| self.reports(corruption));
+        Ok(ShardBatches::new(files, path, Some(self.start..self.end)))
+    }
+
+    /// What [`Shard::read`] would report about missing directories. It opens no file, so InfluxDB may be running.
+    ///
+    /// # Errors
+    /// When nothing of the shard can be read.
+    pub fn find_missing_files(&self) -> Result<Vec<Corruption>, Error> {
+        let ShardLocation::Directories { data, wal } = &self.location else {
+            return self.check_is_not_missing().map(|()| Vec::new());
+        };
+
+        let mut gaps = directory::list_gaps(data, wal)?;
+        gaps.retain(|gap| self.reports(gap));
+        Ok(gaps)
+    }
+
+    /// Returns true if [`open_as_served`](crate::open_as_served) has taken the shard for empty, although its files may
+    /// have been lost.
+    #[must_use]
+    pub fn is_assumed_empty(&self) -> bool {
+        matches!(self.location, ShardLocation::AssumedEmpty)
+    }
+
+    fn check_is_not_missing(&self) -> Result<(), Error> {
+        let id = self.id;
+        match &self.location {
+            ShardLocation::Missing(path) => Err(Error::ShardMissing {
+                id,
+                path: path.clone(),
+            }),
+            ShardLocation::Unmounted(path) => Err(Error::ShardUnmounted {
+                id,
+                path: path.clone(),
+            }),
+            _ => Ok(()),
+        }
+    }
+
+    fn reports(&self, corruption: &Corruption) -> bool {
+        self.set_aside_files
+            .iter()
+            .all(|file| file.path != corruption.file)
     }
 }
 
@@ -106,6 +152,15 @@ pub struct ShardBatches {
 }
 
 impl ShardBatches {
+    pub(crate) fn new(files: ShardFiles, path: &Path, time_range: Option<Range<i64>>) -> Self {
+        Self {
+            files,
+            series: None,
+            path: path.to_path_buf(),
+            time_range,
+        }
+    }
+
     /// Reports points outside the shard's time range. The range could be corrupt, since `meta.db` has no checksum, and
     /// replacing a shard at the destination relies on it.
     fn check_times(&mut self, rows: &SeriesRows) {

@@ -7,6 +7,8 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use influxdb_conf::InfluxDbDirectories;
+
 use crate::{Error, backup};
 use config::InfluxConfig;
 
@@ -30,11 +32,7 @@ pub struct FindOptions {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum InfluxSource {
     /// The directories that influxdb.conf names: `[meta] dir`, `[data] dir` and `[data] wal-dir`.
-    Directories {
-        meta: PathBuf,
-        data: PathBuf,
-        wal: PathBuf,
-    },
+    Directories(InfluxDbDirectories),
     /// The output of `influxd backup`, with or without `-portable`. Shards are unpacked into `scratch_dir` while they
     /// are read.
     Backup { path: PathBuf, scratch_dir: PathBuf },
@@ -49,6 +47,16 @@ pub enum InfluxSource {
 }
 
 impl InfluxSource {
+    /// The data directory or the backup, by which messages name the source.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        match self {
+            Self::Directories(InfluxDbDirectories { data, .. })
+            | Self::V2Directories { data, .. } => data,
+            Self::Backup { path, .. } | Self::V2Backup { path, .. } => path,
+        }
+    }
+
     /// Detects the source at a path: a backup, an influxdb.conf, the directory with `meta`, `data` and `wal` in it, or
     /// one of these three. For 2.x, it is a backup, the directory with `influxd.bolt` and `engine`, or one of these two.
     ///
@@ -90,11 +98,11 @@ impl InfluxSource {
         };
         match (config, root) {
             (Some(config), root) => config.into_source(root.as_deref(), options),
-            (None, Some(root)) => Ok(Self::Directories {
+            (None, Some(root)) => Ok(Self::Directories(InfluxDbDirectories {
                 meta: root.join("meta"),
                 data: root.join("data"),
                 wal: options.wal_dir.clone().unwrap_or_else(|| root.join("wal")),
-            }),
+            })),
             (None, None) => Err(Error::NotInfluxDb { path }),
         }
     }

@@ -20,7 +20,6 @@ pub use self::records::{
 };
 use crate::bolt::{BoltError, BoltFile};
 use crate::dataset::{metadata_corrupt, modified_at};
-use crate::directory::STOP_ADVICE;
 use crate::schema::{self, MetaDb, MetaError};
 use crate::{Database, Dataset, Error, RetentionPolicy, directory};
 
@@ -210,18 +209,12 @@ fn records<T: DeserializeOwned>(
 pub(crate) fn open_directory(bolt: &Path, data: &Path, wal: &Path) -> Result<Dataset, Error> {
     let (installation, meta) = read_file(bolt)?;
     let changed_at = modified_at(&fs::metadata(bolt).map_err(Error::read(bolt))?);
-    let mut dataset = directory::find_dataset(bolt, meta, changed_at, data, wal)?;
+    let dataset = directory::find_dataset(bolt, meta, changed_at, data, wal)?;
     // The lock ends with the file, long before a server that is starting would give up waiting for it.
     let lock = File::open(bolt)
         .map_err(Error::read(bolt))?
         .try_lock_shared();
     let is_locked = matches!(lock, Err(TryLockError::WouldBlock));
-    if is_locked && dataset.running_server.is_none() {
-        dataset.warnings.push(format!(
-            "{} is locked by a running InfluxDB, so later writes and deletes are not read: {STOP_ADVICE}",
-            bolt.display()
-        ));
-    }
     Ok(Dataset {
         is_locked,
         installation: Some(installation),

@@ -50,4 +50,4 @@ pub use scope::{
 };
 pub use slots::{FairSlots, Slot, SlotShare};
 pub use token::{generate_id, generate_token, hash_token, is_token_hash};
-pub use users::{AuthSettings, Authenticator, NO_ADMIN_WARNING, RehashedPassword};
+pub use users::{AuthSettings, Authenticator, LocalLogin, NO_ADMIN_WARNING, RehashedPassword};

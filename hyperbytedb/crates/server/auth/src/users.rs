@@ -14,7 +14,7 @@ use super::credentials::{header_session_keys, header_token, session_key, split_s
 use super::equal_logins::EqualLogins;
 use super::rights_cache::RightsCache;
 use super::sessions::Sessions;
-use super::token::find_token;
+use super::token::{find_token, hash_token};
 use super::token_uses::TokenUses;
 use super::{AuthError, AuthenticatedUser, Credentials, Identity, Login, PasswordChecker, jwt};
 
@@ -40,6 +40,28 @@ pub struct AuthSettings {
     pub jwt_secret: String,
     /// The number of passwords that may be checked concurrently.
     pub password_checks_max: usize,
+    pub local_login: Option<LocalLogin>,
+}
+
+/// A name and a key that give the rights of the server itself. The node hands them only to those who can read its files.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LocalLogin {
+    name: &'static str,
+    /// Comparing hashes takes a time that says nothing about the key.
+    key_hash: String,
+}
+
+impl LocalLogin {
+    #[must_use]
+    pub fn new(name: &'static str, key: &str) -> Self {
+        let key_hash = hash_token(key);
+        Self { name, key_hash }
+    }
+
+    fn accepts(&self, credentials: &Credentials) -> bool {
+        matches!(credentials, Credentials::Password { user, password }
+            if user == self.name && hash_token(password) == self.key_hash)
+    }
 }
 
 /// A new hash of a user's password, which replaces a weaker one.
@@ -129,6 +151,11 @@ impl Authenticator {
             }
             Ok(credentials) => credentials,
         };
+        if let Some(login) = &self.settings.local_login
+            && login.accepts(&credentials)
+        {
+            return Ok(Identity::Server);
+        }
         if let Some(identity) = self.log_in_with_token(&credentials, request) {
             return identity;
         }

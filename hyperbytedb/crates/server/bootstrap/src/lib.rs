@@ -37,7 +37,6 @@ use storage::{Engine, SchemaChange, StorageError};
 
 pub use first_admin::FirstAdmin;
 use processes::{ScriptMode, ScriptRunner};
-pub use scripts::SCRIPTS_VARIABLE;
 use services::statements::QueryService;
 use v2::V2Setup;
 use variables::Credentials;

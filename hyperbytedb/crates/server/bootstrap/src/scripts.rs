@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
+use config::bootstrap::SCRIPTS_VARIABLE;
 use influxql::parse_query;
 use rustix::fs::{Access, access};
 
@@ -11,8 +12,6 @@ use super::{FirstStartError, Result, SetupStep};
 
 /// The directory in which InfluxDB's image looks for init scripts.
 const DEFAULT_DIRECTORY: &str = "/docker-entrypoint-initdb.d";
-/// The variable that names another directory.
-pub const SCRIPTS_VARIABLE: &str = "HYPERBYTEDB_INIT_DIR";
 /// The commands of the `influx` program that are useful in a file, and are not InfluxQL.
 const INFLUX_COMMANDS: [&str; 4] = ["use", "insert", "precision", "consistency"];
 

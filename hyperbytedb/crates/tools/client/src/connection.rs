@@ -6,6 +6,8 @@ mod streaming;
 mod tls;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use base64::Engine as _;
@@ -91,6 +93,9 @@ pub struct Connection {
     accepts_any_certificate: bool,
     #[arg(skip)]
     ignores_stored_login: bool,
+    /// Once this is set, no request is sent or repeated
+    #[arg(skip)]
+    is_cancelled: Arc<AtomicBool>,
 }
 
 /// The kind of server at the other end. It determines which login options an error message names.
@@ -131,6 +136,8 @@ pub enum ConnectionError {
     /// Some nodes could not be compared.
     #[error("{0}")]
     NotCompared(String),
+    #[error("the request was cancelled")]
+    Cancelled,
 }
 
 /// Encodes a value for a URL or a form.
@@ -162,6 +169,10 @@ pub struct HttpSession {
 impl HttpSession {
     fn unreachable_error(&self, message: impl ToString) -> ConnectionError {
         self.connection.unreachable_error(message)
+    }
+
+    pub(crate) fn is_cancelled(&self) -> bool {
+        self.connection.is_cancelled.load(Ordering::Relaxed)
     }
 
     #[must_use]
@@ -428,6 +439,7 @@ impl Connection {
             server: ServerKind::Node,
             accepts_any_certificate: false,
             ignores_stored_login: false,
+            is_cancelled: Arc::default(),
         })
     }
 
@@ -519,6 +531,13 @@ impl Connection {
     #[must_use]
     pub fn with_unix_socket(mut self, path: Option<PathBuf>) -> Self {
         self.unix_socket = path;
+        self
+    }
+
+    /// Once the flag is set, requests fail instead of being sent or repeated.
+    #[must_use]
+    pub fn with_cancellation(mut self, is_cancelled: Arc<AtomicBool>) -> Self {
+        self.is_cancelled = is_cancelled;
         self
     }
 

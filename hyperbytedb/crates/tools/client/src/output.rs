@@ -20,6 +20,8 @@ use super::login::InvalidLoginError;
 /// The error of a failed command.
 pub type CommandError = Box<dyn std::error::Error + Send + Sync>;
 
+/// The exit status for a failure that has none of its own.
+pub const EXIT_FAILURE: u8 = 1;
 /// The exit status for an invalid configuration, the same as for an invalid command line.
 pub const EXIT_MISCONFIGURED: u8 = 2;
 /// The exit status when a command succeeded only in part.
@@ -158,22 +160,29 @@ pub fn report_outcome(outcome: Result<(), impl Into<CommandError>>) -> ExitCode 
         return ExitCode::SUCCESS;
     };
     let error = error.into();
-    let failure_code = fail(&error);
+    let _failed = fail(&error);
+    ExitCode::from(exit_status(&error))
+}
+
+/// The exit status of a command that ends with this error.
+#[must_use]
+pub fn exit_status(error: &CommandError) -> u8 {
     if error.is::<PartialFailure>() {
-        return ExitCode::from(EXIT_PARTIAL);
+        return EXIT_PARTIAL;
     }
     if error.is::<ConfigError>() || error.is::<InvalidLoginError>() {
-        return ExitCode::from(EXIT_MISCONFIGURED);
+        return EXIT_MISCONFIGURED;
     }
+
     match error.downcast_ref() {
         Some(
             ConnectionError::Unreachable { .. }
             | ConnectionError::WrongServer { .. }
             | ConnectionError::Untrusted(_),
-        ) => ExitCode::from(EXIT_UNREACHABLE),
-        Some(ConnectionError::DataMismatch(_)) => ExitCode::from(EXIT_DATA_MISMATCH),
-        Some(ConnectionError::NotCompared(_)) => ExitCode::from(EXIT_PARTIAL),
-        _ => failure_code,
+        ) => EXIT_UNREACHABLE,
+        Some(ConnectionError::DataMismatch(_)) => EXIT_DATA_MISMATCH,
+        Some(ConnectionError::NotCompared(_)) => EXIT_PARTIAL,
+        _ => EXIT_FAILURE,
     }
 }
 

@@ -3,7 +3,7 @@
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
 use super::output::{format_bytes, warn};
 
@@ -22,6 +22,7 @@ pub struct ProgressDisplay {
     value_count: u64,
     /// When the last line was printed; `None` on a terminal.
     last_printed: Option<Instant>,
+    print_line: Box<dyn Fn(&str) + Send + Sync>,
 }
 
 impl ProgressDisplay {
@@ -40,7 +41,17 @@ impl ProgressDisplay {
             started_at: Instant::now(),
             value_count: 0,
             last_printed: (!is_terminal).then(Instant::now),
+            print_line: Box::new(warn),
         }
+    }
+
+    /// Shows no bar, even on a terminal, and passes the lines to a function.
+    #[must_use]
+    pub fn with_lines_to(mut self, on_line: impl Fn(&str) + Send + Sync + 'static) -> Self {
+        self.bar.set_draw_target(ProgressDrawTarget::hidden());
+        self.last_printed = Some(Instant::now());
+        self.print_line = Box::new(on_line);
+        self
     }
 
     /// Adds processed bytes.
@@ -57,7 +68,7 @@ impl ProgressDisplay {
                 .map(|total| format!(" of {}", format_bytes(total)));
             let done = format_bytes(self.bar.position());
             let total_suffix = total_suffix.unwrap_or_default();
-            warn(&format!("{done}{total_suffix}{}", self.format_value_rate()));
+            (self.print_line)(&format!("{done}{total_suffix}{}", self.format_value_rate()));
         }
     }
 

@@ -234,6 +234,10 @@ impl HttpSession {
         let url = self.connection().redacted_url();
         let repetition = request.repetition;
         loop {
+            if self.is_cancelled() {
+                return Err(ConnectionError::Cancelled);
+            }
+
             let sent = self.send(
                 request.method.clone(),
                 request.path,

@@ -104,7 +104,8 @@ const USAGE: &str = "Usage of influxd, as provided by HyperbyteDB:
         Print the configuration in effect, in HyperbyteDB's format.
   influxd version
 
-With authentication, backup and restore log in with INFLUX_USERNAME and INFLUX_PASSWORD, or else with
+In the node's container, backup and restore need no password as root or as the node's user.
+Otherwise they log in with INFLUX_USERNAME and INFLUX_PASSWORD, or else with
 INFLUXDB_ADMIN_USER and INFLUXDB_ADMIN_PASSWORD, or else with the credentials that `hyperbytedb login` has saved for the node.
 ";
 

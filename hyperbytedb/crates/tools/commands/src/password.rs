@@ -6,12 +6,14 @@ use std::process::ExitCode;
 use std::{fs, io};
 
 use clap::Args;
-use client::output::{CommandError, print, report_outcome};
+use client::output::{CommandError, print};
 use config::Config;
 use console::Term;
 use rustix::process::geteuid;
 use storage::{StorageError, set_password_offline};
 use storage_settings::engine_config;
+
+use crate::restore::run_repair;
 
 /// Set the password of a user on a stopped node.
 ///
@@ -85,7 +87,7 @@ pub fn run_reset(
     config: &Config,
     hasher: PasswordHasher,
 ) -> ExitCode {
-    report_outcome(reset(command, config, hasher))
+    run_repair(config, || reset(command, config, hasher))
 }
 
 fn reset(
@@ -112,7 +114,8 @@ fn reset(
     Ok(())
 }
 
-/// Opening a catalog creates it if it is missing, and writes files that only this process's user can read.
+/// Opening a catalog creates it if it is missing, and writes files that only this process's user can read. Those of
+/// root are handed back afterwards.
 fn check_catalog(meta_dir: &Path) -> Result<(), ResetError> {
     let path = meta_dir.to_path_buf();
     let owner = match fs::metadata(meta_dir.join("CURRENT")) {
@@ -125,7 +128,7 @@ fn check_catalog(meta_dir: &Path) -> Result<(), ResetError> {
         }
         Err(_) => return Err(ResetError::NoCatalog(path)),
     };
-    if owner == geteuid().as_raw() {
+    if owner == geteuid().as_raw() || geteuid().is_root() {
         Ok(())
     } else {
         Err(ResetError::OtherOwner { path, owner })

@@ -12,6 +12,7 @@ mod replaced;
 mod running_node;
 mod stopped_node;
 
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{ArgMatches, Args};
@@ -22,6 +23,7 @@ use influxdb_files::{FindOptions, InfluxSource};
 use storage::backup::Manifest;
 use storage::shell_flag;
 
+use self::directories::NoPoints;
 pub(crate) use self::fetch::{OnDamage, describe_rows};
 use self::merge::MergeOptions;
 pub(crate) use self::merge::merge_table;
@@ -31,7 +33,8 @@ pub(crate) use self::running_node::{
     check_name_available, has_database, label_bucket, restore_continuous_query,
     warn_of_subscription, write_database, write_policy,
 };
-use self::stopped_node::{restore_node, run_repair};
+use self::stopped_node::restore_node;
+pub(crate) use self::stopped_node::run_repair;
 use super::backup::{StoredBackup, list_backup_names};
 use super::store::FileStore;
 
@@ -122,6 +125,29 @@ pub fn run(command: &RestoreCommand, config: &Config) -> ExitCode {
     match &command.database {
         None => run_repair(config, || restore_node(command, config)),
         Some(database) => report_outcome(restore_database(command, database, config)),
+    }
+}
+
+/// Adds to a running node the values in a stopped node's `files`, `wal` and `meta` that it lacks, and prints the report.
+///
+/// # Errors
+/// As `restore --merge --apply`, except that the stopped node need not have any points.
+pub fn merge_stopped_node(root: &Path, connection: Connection) -> Result<(), CommandError> {
+    let command = RestoreCommand {
+        from: root.to_string_lossy().into_owned(),
+        manifest: None,
+        force: false,
+        skip_missing: false,
+        database: None,
+        name: None,
+        merge: true,
+        merge_options: MergeOptions::applying_all(),
+        connection,
+    };
+
+    match merge::merge(&command, &Config::default()) {
+        Err(error) if error.is::<NoPoints>() => Ok(()),
+        outcome => outcome,
     }
 }
 

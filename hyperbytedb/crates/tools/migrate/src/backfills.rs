@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use client::connection::ConnectionError;
 use client::output::{CommandError, format_time};
 use client::rows::query_rows;
 use influxql::ast::{CreateContinuousQuery, Measurement, MeasurementName, SelectStatement, Source};
@@ -12,7 +13,7 @@ use migration_protocol::{BackfillOutcome, BackfillStatus, DatabaseStatus, Migrat
 use storage::migration::VerifyScope;
 use storage::{PolicyName, TimeSpan};
 
-use super::continuous_queries::{existing, parse, pending_statements};
+use super::continuous_queries::{StartFailures, existing, parse, pending_statements};
 use super::node_api::NodeApi;
 use super::run::now_ns;
 use super::selection::has_database;
@@ -107,24 +108,24 @@ fn stop_time(
         .min()
 }
 
-/// Runs the backfills to their end. `source` is that of the final run. Returns the errors of those that failed.
+/// Runs the backfills to their end. `source` is that of the final run. Those that fail are added to `failures`.
 pub fn run(
     api: &mut NodeApi,
     status: &MigrationStatus,
     queries: &[CreateContinuousQuery],
     source: Option<&MigrationSource>,
-) -> Result<Vec<String>, CommandError> {
+    failures: &mut StartFailures,
+) -> Result<(), CommandError> {
     let computed_until = |query: &CreateContinuousQuery| {
         stop_time(status, query, source)
             .unwrap_or_else(now_ns)
             .saturating_sub(INFLUXDB_LAG_NS)
     };
     let Some(latest_ns) = queries.iter().map(computed_until).max() else {
-        return Ok(Vec::new());
+        return Ok(());
     };
 
     let moved_ns = first_client_points(api, status, queries, latest_ns)?;
-    let mut failures = Vec::new();
     let mut started: Vec<(&CreateContinuousQuery, i64)> = Vec::new();
     for query in writers_first(queries) {
         let policies = sources(&query.select).into_iter().filter_map(policy_name);
@@ -143,12 +144,17 @@ pub fn run(
             if let Err(error) = result
                 && !backfill_of(&api.status(None)?, query).is_some_and(is_running)
             {
-                failures.push(error.to_string());
+                match error {
+                    ConnectionError::Rejected(reason) => failures.of_queries.push(format!(
+                        "{reason}: the backfill of {:?} on {:?} was refused",
+                        query.name, query.database
+                    )),
+                    error => failures.others.push(error.to_string()),
+                }
             }
         }
     }
-    failures.extend(wait_for_backfills(api, queries)?);
-    Ok(failures)
+    wait_for_backfills(api, queries, failures)
 }
 
 /// For each policy that the queries read, finds the first time up to `until_ns` at which a client has written one of
@@ -255,7 +261,7 @@ fn writers_first(queries: &[CreateContinuousQuery]) -> Vec<&CreateContinuousQuer
 }
 
 /// Stored queries always name the database and the policy.
-fn policy_name(measurement: &Measurement) -> Option<PolicyName<'_>> {
+pub fn policy_name(measurement: &Measurement) -> Option<PolicyName<'_>> {
     Some(PolicyName {
         database: measurement.database.as_deref()?,
         policy: measurement.retention_policy.as_deref()?,
@@ -263,7 +269,7 @@ fn policy_name(measurement: &Measurement) -> Option<PolicyName<'_>> {
 }
 
 /// The measurements that a statement reads, including those in subqueries.
-fn sources(select: &SelectStatement) -> Vec<&Measurement> {
+pub fn sources(select: &SelectStatement) -> Vec<&Measurement> {
     let sources = select.sources.iter().flat_map(|source| match source {
         Source::Measurement(measurement) => vec![measurement],
         Source::Subquery(inner) => sources(inner),
@@ -308,11 +314,12 @@ fn is_running(backfill: &BackfillStatus) -> bool {
     backfill.outcome == BackfillOutcome::Running
 }
 
-/// Waits until none of the queries' backfills is running. Returns an error message for each unfinished one.
+/// Waits until none of the queries' backfills is running. Each unfinished one is added to `failures`.
 fn wait_for_backfills(
     api: &mut NodeApi,
     queries: &[CreateContinuousQuery],
-) -> Result<Vec<String>, CommandError> {
+    failures: &mut StartFailures,
+) -> Result<(), CommandError> {
     let mut progress = Vec::new();
     let mut progressed_at = Instant::now();
     loop {
@@ -333,9 +340,16 @@ fn wait_for_backfills(
             std::thread::sleep(POLL_INTERVAL);
             continue;
         }
-        let failures =
-            backfills().filter_map(|(query, backfill)| describe_failure(query, backfill));
-        return Ok(failures.collect());
+
+        for (query, backfill) in backfills() {
+            let list = if backfill.outcome == BackfillOutcome::Failed {
+                &mut failures.of_queries
+            } else {
+                &mut failures.others
+            };
+            list.extend(describe_failure(query, backfill));
+        }
+        return Ok(());
     }
 }
 

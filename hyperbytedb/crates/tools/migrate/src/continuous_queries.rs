@@ -2,15 +2,17 @@
 //! points.
 
 use client::connection::ConnectionError;
-use client::output::{CommandError, print, warn};
+use client::output::CommandError;
 use client::rows::query_rows;
-use influxdb_files::ContinuousQuery;
+use influxdb_files::{ContinuousQuery, Schema};
 use influxql::ast::{CreateContinuousQuery, Measurement, SelectStatement, Source, Statement};
 use influxql::parse_statement;
 use migration_protocol::{MigrationStatus, QueryStatus};
+use storage::PolicyName;
 
 use super::backfills;
 use super::node_api::NodeApi;
+use super::output::RunOutput;
 use super::selection::MigrationSelection;
 use super::source::MigrationSource;
 
@@ -41,14 +43,22 @@ pub fn existing<'a>(
         .get(&query.name)
 }
 
-/// Creates the pending queries, and backfills what InfluxDB could not compute. `source` is that of the final
-/// run. Returns the errors of the queries that failed.
+/// Why queries were not created or backfilled.
+#[derive(Default)]
+pub struct StartFailures {
+    /// The node has refused or failed to run these queries, and would do so again.
+    pub of_queries: Vec<String>,
+    pub others: Vec<String>,
+}
+
+/// Creates the pending queries, and backfills what InfluxDB could not compute. `source` is that of the final run.
 pub fn start(
     api: &mut NodeApi,
     status: &MigrationStatus,
     source: Option<&MigrationSource>,
-) -> Result<Vec<String>, CommandError> {
-    let mut failures = Vec::new();
+    output: &RunOutput,
+) -> Result<StartFailures, CommandError> {
+    let mut failures = StartFailures::default();
     let mut created = Vec::new();
     for statement in pending_statements(status) {
         let query = parse(statement);
@@ -58,20 +68,55 @@ pub fn start(
         };
         match query_rows(&mut api.session, statement) {
             Ok(_) => created.extend(query),
-            Err(ConnectionError::Rejected(_)) if is_taken() => warn(&format!(
+            Err(ConnectionError::Rejected(_)) if is_taken() => output.warn(&format!(
                 "a client already created a different query with this name, which is kept: {statement}"
             )),
-            Err(error) => failures.push(error.to_string()),
+            Err(ConnectionError::Rejected(reason)) => failures.of_queries.push(format!(
+                "the node refuses this continuous query ({reason}), so it stays behind: {statement}"
+            )),
+            Err(error) => failures.others.push(error.to_string()),
         }
     }
+
     let created_count = created.len();
     created.retain(CreateContinuousQuery::aggregates_by_time);
-    failures.extend(backfills::run(api, status, &created, source)?);
-    print(&format!(
+    backfills::run(api, status, &created, source, &mut failures)?;
+    output.print(&format!(
         "continuous queries: {created_count} created, {} backfilled\n",
         created.len()
     ));
     Ok(failures)
+}
+
+/// A note for each selected query that reads or writes a policy which InfluxDB lacks.
+pub fn name_dead(schema: &Schema, selection: &MigrationSelection) -> Vec<String> {
+    let exists = |name: &PolicyName<'_>| {
+        schema
+            .databases
+            .iter()
+            .filter(|database| database.name == name.database)
+            .flat_map(|database| &database.policies)
+            .any(|policy| policy.name == name.policy)
+    };
+    let describe = |query: CreateContinuousQuery| {
+        let missing = backfills::sources(&query.select)
+            .into_iter()
+            .chain(&query.select.target)
+            .filter_map(backfills::policy_name)
+            .find(|name| !exists(name))?;
+        Some(format!(
+            "the continuous query {:?} on {:?} names {:?}.{:?}, which InfluxDB lacks, and so stays behind",
+            query.name, query.database, missing.database, missing.policy
+        ))
+    };
+
+    schema
+        .databases
+        .iter()
+        .filter(|database| selection.target_name(&database.name).is_some())
+        .flat_map(|database| &database.continuous_queries)
+        .filter_map(|query| describe(parse(&query.query)?))
+        .collect()
 }
 
 /// Returns the `CREATE CONTINUOUS QUERY` statement, with database renames applied.

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use client::output::{
-    CommandError, PartialFailure, escape_line, format_count, format_time, print, shell_quote, warn,
+    CommandError, PartialFailure, format_count, format_time, print, shell_quote, warn,
 };
 use migration_protocol::{CloseRequest, MigrationStatus, SyncResponse};
 use storage::migration::ValueOutcome;
@@ -16,11 +16,13 @@ use super::state::{MigrationReport, ReportEntry, StateWriter};
 use super::v2::{V2Source, merge_secrets};
 use super::worker::JobMode;
 use super::{
-    MigrationArgs, SchemaPart, StateFileArgs, TargetOptions, backfills, continuous_queries, report,
+    MigrationArgs, RunOutput, SchemaPart, StateFileArgs, TargetOptions, UnattendedRun, backfills,
+    continuous_queries, report,
 };
 
 const STILL_RUNNING: &str =
     "InfluxDB must not accept further writes: stop it, and give its data directory with --from";
+const STOP_IT: &str = "InfluxDB must not accept further writes: stop it";
 const OPEN_NODE_NOTE: &str = "note: InfluxDB 2.x required credentials, but this node has auth.enabled = false, so \
     anybody has access and the tokens protect nothing; remove that setting and restart it\n";
 const SECURED_NODE_NOTE: &str = "note: the node now requires credentials, as InfluxDB 2.x did. Its clients keep their \
@@ -64,14 +66,15 @@ pub struct FinishCommand {
     /// whose migration is already finished. For those, use `migrate run --force` first.
     #[arg(long)]
     force: bool,
-    /// No client has used the node, so the source is right whatever earlier attempts did, and however long they took
-    #[arg(long, hide = true)]
-    no_clients: bool,
-    /// InfluxDB has stopped for good, so a task that sends stays active if it names an origin of --allowed-origin
-    #[arg(long, hide = true)]
-    in_takeover: bool,
-    /// An origin to which the node will send
-    #[arg(long = "allowed-origin", hide = true, requires = "in_takeover")]
+    /// Set if no client has used the node, so that the source is right whatever earlier attempts did, and however long
+    /// they took
+    #[arg(skip)]
+    unattended: Option<Unattended>,
+}
+
+#[derive(Debug, Clone)]
+struct Unattended {
+    is_takeover: bool,
     allowed_origins: Vec<String>,
 }
 
@@ -111,6 +114,46 @@ struct FinalRun {
 }
 
 impl FinishCommand {
+    pub fn for_unattended(run: UnattendedRun<'_>) -> Self {
+        let source = run.choices.source(run.source, run.is_takeover);
+        Self {
+            from: Some(source.from),
+            reading: source.reading,
+            target: TargetOptions::new(run.node, run.output),
+            selection: run.choices.selection(),
+            skip: Vec::new(),
+            file: StateFileArgs {
+                state: run.state_file,
+            },
+            removal: RemovalOptions {
+                save_removed: Some(run.removed_directory),
+            },
+            workers: Some(run.workers),
+            force: run.is_forced,
+            unattended: Some(Unattended {
+                is_takeover: run.is_takeover,
+                allowed_origins: run.allowed_origins,
+            }),
+        }
+    }
+
+    fn output(&self) -> &RunOutput {
+        &self.target.output
+    }
+
+    fn takeover(&self) -> Option<&Unattended> {
+        self.unattended.as_ref().filter(|run| run.is_takeover)
+    }
+
+    /// A program that runs the command unattended has its own options, and its own advice.
+    fn force_advice(&self, advice: &'static str) -> &'static str {
+        if self.unattended.is_some() {
+            ""
+        } else {
+            advice
+        }
+    }
+
     /// Every step is idempotent. A failed attempt leaves the migration open, so that it can be retried.
     pub fn run(&self) -> Result<(), CommandError> {
         let last_run = MigrationReport::read_if_exists(&self.file.state)?;
@@ -239,7 +282,7 @@ impl FinishCommand {
         if source.is_in_use() {
             self.refuse_run_unless_forced(
                 status,
-                &format!("{name} belongs to a running server, and {STILL_RUNNING}"),
+                &format!("{name} belongs to a running server, and {STOP_IT}"),
             )?;
         }
         let is_backup = args.source.connection().is_none() && !source.is_directory();
@@ -287,8 +330,8 @@ impl FinishCommand {
             workers: self.workers,
             remover: &PointRemover::new(removal, &self.file.state),
             mode: JobMode::Final,
-            is_forced: self.no_clients,
-            replaces_copies: self.force || self.no_clients,
+            is_forced: self.unattended.is_some(),
+            replaces_copies: self.force || self.unattended.is_some(),
         };
         let state = run.copy(api, &selection.parts, &self.file, selection.notes)?;
         Ok(FinalRun {
@@ -323,7 +366,11 @@ impl FinishCommand {
     fn check_and_close(&self, api: &mut NodeApi, mut run: FinalRun) -> Result<(), CommandError> {
         let outcome = report::check_outcome(&run.state.report, true);
         if outcome.is_err() && !self.force {
-            warn("the migration stays open: fix the cause and repeat the command, or add --force");
+            if self.unattended.is_none() {
+                warn(
+                    "the migration stays open: fix the cause and repeat the command, or add --force",
+                );
+            }
             return outcome;
         }
         let forwarded = report::total(&run.state.report, ValueOutcome::LaterCopy);
@@ -336,7 +383,7 @@ impl FinishCommand {
         }
         self.close(api, Some(&mut run))?;
         run.state.add(ReportEntry::Finished(now_ns()))?;
-        print(if outcome.is_ok() {
+        self.output().print(if outcome.is_ok() {
             "migration finished\n"
         } else {
             "migration ended in spite of the errors\n"
@@ -356,40 +403,23 @@ impl FinishCommand {
             && let Some(v2) = run.source.v2()
         {
             if run.includes_tasks {
-                let allowed_origins = self.in_takeover.then_some(&self.allowed_origins[..]);
-                let result = start_tasks(api, v2, allowed_origins, &mut run.state);
+                let allowed_origins = self
+                    .takeover()
+                    .map(|takeover| &takeover.allowed_origins[..]);
+                let result = start_tasks(api, v2, allowed_origins, &mut run.state, self.output());
                 failures.extend(result.err().map(|error| error.to_string()));
             }
         } else if !self.skip.contains(&SchemaPart::Cqs) {
-            let source = run.as_ref().map(|run| &run.source);
-            let status = api.status(None)?;
-            let holes = if self.no_clients {
-                Vec::new()
-            } else {
-                backfills::find_holes(&status)
-            };
-            holes.iter().for_each(|hole| warn(&hole.message));
-
-            // A database that InfluxDB has dropped does not keep the others from finishing.
-            let remaining = backfills::remaining_databases(&status, source);
-            if holes
-                .iter()
-                .any(|hole| remaining.contains_key(hole.database.as_str()))
-            {
-                self.refuse_unless_forced(
-                    "the migration has outlasted a retention policy, so those results lack what clients wrote to the \
-                     node in that time. If no client had moved yet, nothing is lost. Otherwise, lengthen the policy, \
-                     write those points again, and backfill the queries once the migration is finished",
-                )?;
-            }
-            failures = continuous_queries::start(api, &status, source)?;
+            failures = self.start_queries(api, run.as_deref_mut())?;
         }
 
         // The backfills may have taken long.
         if !self.force {
             failures.extend(run.and_then(|run| run.source.describe_change()));
         }
-        failures.iter().for_each(|failure| warn(failure));
+        failures
+            .iter()
+            .for_each(|failure| self.output().warn(failure));
         if failures.is_empty() || self.force {
             self.close_finished(api, is_from_v2)?;
         }
@@ -397,18 +427,65 @@ impl FinishCommand {
             return Ok(());
         }
         let advice = if self.force {
-            "finished without them"
+            "; finished without them"
         } else {
-            "fix the errors and retry, or add --force"
+            self.force_advice("; fix the errors and retry, or add --force")
         };
         let steps = format_count(failures.len() as u64, "step");
-        Err(PartialFailure(format!("{steps} failed; {advice}")).into())
+        Err(PartialFailure(format!("{steps} failed{advice}")).into())
+    }
+
+    /// Creates and backfills the continuous queries, and returns the failures.
+    fn start_queries(
+        &self,
+        api: &mut NodeApi,
+        run: Option<&mut FinalRun>,
+    ) -> Result<Vec<String>, CommandError> {
+        let status = api.status(None)?;
+        let source = run.as_ref().map(|run| &run.source);
+        if self.unattended.is_none() {
+            self.check_for_holes(&status, source)?;
+        }
+        let failures = continuous_queries::start(api, &status, source, self.output())?;
+
+        // InfluxDB only logs a query that fails, and nobody is there to mend it while the database is down.
+        let Some(run) = run.filter(|_| self.takeover().is_some()) else {
+            return Ok([failures.of_queries, failures.others].concat());
+        };
+        for note in failures.of_queries {
+            self.output().note(&note);
+            run.state.add(ReportEntry::Note(note))?;
+        }
+        Ok(failures.others)
+    }
+
+    fn check_for_holes(
+        &self,
+        status: &MigrationStatus,
+        source: Option<&MigrationSource>,
+    ) -> Result<(), CommandError> {
+        let holes = backfills::find_holes(status);
+        holes.iter().for_each(|hole| warn(&hole.message));
+
+        // A database that InfluxDB has dropped does not keep the others from finishing.
+        let remaining = backfills::remaining_databases(status, source);
+        if holes
+            .iter()
+            .any(|hole| remaining.contains_key(hole.database.as_str()))
+        {
+            self.refuse_unless_forced(
+                "the migration has outlasted a retention policy, so those results lack what clients wrote to the \
+                 node in that time. If no client had moved yet, nothing is lost. Otherwise, lengthen the policy, \
+                 write those points again, and backfill the queries once the migration is finished",
+            )?;
+        }
+        Ok(())
     }
 
     /// Closes the migration, and says who may use the node from now on.
     fn close_finished(&self, api: &mut NodeApi, is_from_v2: bool) -> Result<(), CommandError> {
         // `migrate-volume` uses a temporary node, and prints its own advice.
-        let was_open = is_from_v2 && !self.no_clients && api.is_open_to_anybody();
+        let was_open = is_from_v2 && self.unattended.is_none() && api.is_open_to_anybody();
         api.close(&CloseRequest {
             is_finished: true,
             is_from_v2,
@@ -424,9 +501,11 @@ impl FinishCommand {
 
     fn refuse_unless_forced(&self, reason: &str) -> Result<(), CommandError> {
         if !self.force {
-            return Err(format!("{reason}. To finish anyway, add --force").into());
+            let advice = self.force_advice(". To finish anyway, add --force");
+            return Err(format!("{reason}{advice}").into());
         }
-        warn(&format!("overridden by --force: {reason}"));
+        self.output()
+            .warn(&format!("overridden by --force: {reason}"));
         Ok(())
     }
 
@@ -437,7 +516,7 @@ impl FinishCommand {
         reason: &str,
     ) -> Result<(), CommandError> {
         self.refuse_unless_forced(reason).map_err(|refusal| {
-            if !status.is_open() {
+            if !status.is_open() || self.unattended.is_some() {
                 return refusal;
             }
             format!("{refusal}, which also replaces the copy of any database that InfluxDB has dropped and created again").into()
@@ -460,6 +539,7 @@ fn start_tasks(
     source: V2Source<'_>,
     allowed_origins: Option<&[String]>,
     state: &mut StateWriter,
+    output: &RunOutput,
 ) -> Result<(), CommandError> {
     let (tasks, mut notes) = source.tasks(&api.status(None)?, now_ns(), allowed_origins);
     // One at a time, since all together may exceed the limit of a request.
@@ -470,9 +550,9 @@ fn start_tasks(
 
     let response: SyncResponse = api.call("tasks", &tasks)?;
     for note in notes.into_iter().chain(response.notes) {
-        print(&format!("note: {}\n", escape_line(&note)));
+        output.note(&note);
         state.add(ReportEntry::Note(note))?;
     }
-    print(&format!("tasks: {} migrated\n", tasks.len()));
+    output.print(&format!("tasks: {} migrated\n", tasks.len()));
     Ok(())
 }

@@ -17,7 +17,9 @@ mod continuous_queries;
 mod finish;
 mod losses;
 mod node_api;
+mod open_shard;
 mod other_server;
+mod output;
 mod plan;
 mod ranges;
 mod reading;
@@ -35,6 +37,7 @@ mod shard_marks;
 mod source;
 mod state;
 mod unattended;
+mod unserved;
 mod v2;
 mod verification;
 mod worker;
@@ -50,11 +53,14 @@ use migration_protocol::MigrationStatus;
 use url::Url;
 
 use node_api::NodeApi;
+pub use output::{LineKind, RunOutput};
 pub use restore::{BackupRestore, RestoreSelection, close_restore};
 use selection::MigrationSelection;
 pub use shadow::ShadowCommand;
 use source::SourceOptions;
-pub use unattended::{RunOutcome, SourceSurvey};
+pub use unattended::{
+    RunFailure, RunOutcome, SourceChoices, SourceSurvey, UnattendedRun, show_plan, users_shards,
+};
 
 /// The name of the subscriptions through which InfluxDB forwards new points to the node.
 const SUBSCRIPTION: &str = "hyperbytedb";
@@ -107,9 +113,19 @@ pub struct TargetOptions {
     to: Option<Url>,
     #[command(flatten)]
     connection: Connection,
+    #[arg(skip)]
+    output: RunOutput,
 }
 
 impl TargetOptions {
+    fn new(connection: Connection, output: RunOutput) -> Self {
+        Self {
+            to: None,
+            connection,
+            output,
+        }
+    }
+
     fn connection(&self) -> Connection {
         match &self.to {
             Some(url) => self.connection.clone().with_url(url.clone()),

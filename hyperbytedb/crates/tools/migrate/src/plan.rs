@@ -7,7 +7,7 @@ use clap::Args;
 use client::output::{
     CommandError, escape_line, format_bytes, format_count, format_table, format_time, print, warn,
 };
-use influxdb_files::{Database, RetentionPolicy, STOP_ADVICE};
+use influxdb_files::{Database, RetentionPolicy};
 use migration_protocol::MigrationStatus;
 use migration_protocol::describe_duration;
 
@@ -16,9 +16,9 @@ use super::node_api::try_status;
 use super::recreated::RecreatedDatabases;
 use super::run::now_ns;
 use super::selection::MigrationSelection;
-use super::source::{MigrationSource, SourceShard};
+use super::source::{MigrationSource, SourceOptions, SourceShard};
 use super::v2::{V2Source, merge_secrets, refusal_note, script_note};
-use super::{MigrationArgs, arguments};
+use super::{MigrationArgs, arguments, continuous_queries};
 
 /// The preferred maximum size of the sampled shard, so that it is read within seconds.
 const SAMPLE_BYTES: u64 = 256 << 20;
@@ -30,9 +30,6 @@ pub struct PlanCommand {
     /// Write the dashboards of InfluxDB 2.x for Grafana, and its Telegraf configurations, to this directory
     #[arg(long, value_name = "DIRECTORY")]
     pub save_extras: Option<PathBuf>,
-    /// The caller will stop InfluxDB and copy it to a new node, so ask no node, and advise no further command
-    #[arg(long, hide = true)]
-    pub before_takeover: bool,
 }
 
 impl PlanCommand {
@@ -42,45 +39,13 @@ impl PlanCommand {
     /// When the source has no InfluxDB data, or a selected database is missing.
     pub fn show(&self) -> Result<(), CommandError> {
         let mut source = self.migration.source.open()?;
-        let status = if self.before_takeover {
-            MigrationStatus::default()
-        } else {
-            self.node_status()
-        };
+        let status = self.node_status();
         let selection = source.select(&self.migration.selection, &status)?;
-        let schema = source.schema();
-        let shards = source.shards();
-
-        let mut rows = vec![
-            [
-                "DATABASE", "POLICY", "KEEPS", "SHARDS", "SIZE", "FROM", "TO",
-            ]
-            .map(str::to_string)
-            .to_vec(),
-        ];
-        for database in &schema.databases {
-            if let Some(target) = selection.target_name(&database.name) {
-                let policies = database.policies.iter();
-                let policies = policies.filter(|policy| selection.includes_policy(&policy.name));
-                rows.extend(policies.map(|policy| policy_row(database, target, policy, &shards)));
-            }
-        }
-        let mut text = format_table(&rows);
 
         let (mut notes, problems) = source.notes_and_problems();
         notes.extend(AbsentDatabases::for_run(&source, &selection, &status).notes());
         notes.extend(RecreatedDatabases::find(&source, &status).plan_notes(&selection));
-        let (contents, postponed) = match source.v2() {
-            Some(v2) => summarize_v2(v2, &selection, self.before_takeover, &mut notes),
-            None => (
-                format_count(schema.users.len() as u64, "user"),
-                match count_continuous_queries(&schema.databases, &selection) {
-                    1 => "1 continuous query".to_string(),
-                    query_count => format!("{query_count} continuous queries"),
-                },
-            ),
-        };
-
+        let summary = summarize(&source, &selection, false, &mut notes);
         if let Some(directory) = &self.save_extras {
             let v2 = source
                 .v2()
@@ -88,27 +53,13 @@ impl PlanCommand {
             notes.extend(v2.save_extras(directory, &selection)?);
         }
 
-        if self.before_takeover {
-            notes.retain(|note| !note.ends_with(STOP_ADVICE));
-            if source.v2().is_none() {
-                notes.extend(name_unselected(&schema.databases, &selection));
-            }
-            text.push_str(&format!("{contents}; {postponed}\n"));
-        } else {
-            text.push_str(&format!(
-                "{contents}; {postponed}, to be created by `hyperbytedb migrate finish`\n"
-            ));
-        }
-        for note in problems.into_iter().chain(notes) {
-            text.push_str(&escape_line(&note));
-            text.push('\n');
-        }
-        print(&text);
-
-        Self::estimate(&source, &selection, &shards)?;
-        if !self.before_takeover {
-            arguments::print_run_command(&self.migration, &source);
-        }
+        let summary = format!("{summary}, to be created by `hyperbytedb migrate finish`");
+        print_plan(
+            &source,
+            &selection,
+            &[vec![summary], problems, notes].concat(),
+        )?;
+        arguments::print_run_command(&self.migration, &source);
         Ok(())
     }
 
@@ -124,44 +75,118 @@ impl PlanCommand {
             MigrationStatus::default()
         })
     }
+}
 
-    /// Reads one sample shard to estimate the total number of values and the read time.
-    fn estimate(
-        source: &MigrationSource,
-        selection: &MigrationSelection,
-        shards: &[SourceShard],
-    ) -> Result<(), CommandError> {
-        let shards = shards.iter().enumerate();
-        let is_selected = |shard: &SourceShard| selection.target_name(&shard.database).is_some();
-        let selected: Vec<_> = shards
-            .filter(|(_, shard)| is_selected(shard) && shard.bytes > 0)
-            .collect();
-        let small_shards = selected
-            .iter()
-            .filter(|(_, shard)| shard.bytes <= SAMPLE_BYTES);
-        let sample = small_shards.max_by_key(|(_, shard)| shard.bytes);
-        let Some((_, sample)) = sample.or(selected.iter().min_by_key(|(_, shard)| shard.bytes))
-        else {
-            return Ok(());
-        };
-        let started_at = Instant::now();
-        let mut values = 0;
-        source.open_shard(sample).read(&mut |result| {
-            if let Ok(table) = result {
-                values += table.rows() * table.fields.len();
-            }
-            Ok(())
-        })?;
-        let total: u64 = selected.iter().map(|(_, shard)| shard.bytes).sum();
-        let scale = total as f64 / sample.bytes as f64;
-        print(&format!(
-            "{}, about {:.1} million values (estimated from one shard); reading takes {:.0} s on one CPU, and writing to the node takes longer\n",
-            format_bytes(total),
-            values as f64 * scale / 1e6,
-            started_at.elapsed().as_secs_f64() * scale
-        ));
-        Ok(())
+/// Prints what a new node would get from an InfluxDB that the caller is about to stop.
+///
+/// # Errors
+/// When the copy would fail for a reason that shows already.
+pub fn show_for_takeover(
+    source: &SourceOptions,
+    selection: &MigrationSelection,
+) -> Result<(), CommandError> {
+    let mut source = source.open()?;
+    let selection = source.select(selection, &MigrationStatus::default())?;
+
+    let (mut notes, mut problems) = source.notes_and_problems();
+    problems.extend(source.find_missing_files(&selection));
+    let summary = summarize(&source, &selection, true, &mut notes);
+    if source.v2().is_none() {
+        notes.extend(name_unselected(&source.schema().databases, &selection));
+        notes.extend(continuous_queries::name_dead(source.schema(), &selection));
     }
+
+    print_plan(&source, &selection, &[vec![summary], notes].concat())?;
+    if problems.is_empty() {
+        Ok(())
+    } else {
+        Err(problems.join("\n").into())
+    }
+}
+
+/// Prints the table of the selected policies, then `lines`, and then an estimate.
+fn print_plan(
+    source: &MigrationSource,
+    selection: &MigrationSelection,
+    lines: &[String],
+) -> Result<(), CommandError> {
+    let shards = source.shards();
+    let header = [
+        "DATABASE", "POLICY", "KEEPS", "SHARDS", "SIZE", "FROM", "TO",
+    ];
+    let mut rows = vec![header.map(str::to_string).to_vec()];
+    for database in &source.schema().databases {
+        if let Some(target) = selection.target_name(&database.name) {
+            let policies = database
+                .policies
+                .iter()
+                .filter(|policy| selection.includes_policy(&policy.name));
+            rows.extend(policies.map(|policy| policy_row(database, target, policy, &shards)));
+        }
+    }
+
+    print(&format_table(&rows));
+    for line in lines {
+        print(&format!("{}\n", escape_line(line)));
+    }
+    estimate(source, selection, &shards)
+}
+
+/// Counts what a run copies besides the points, and what `finish` creates.
+fn summarize(
+    source: &MigrationSource,
+    selection: &MigrationSelection,
+    is_takeover: bool,
+    notes: &mut Vec<String>,
+) -> String {
+    if let Some(v2) = source.v2() {
+        let (contents, tasks) = summarize_v2(v2, selection, is_takeover, notes);
+        return format!("{contents}; {tasks}");
+    }
+
+    let schema = source.schema();
+    let users = format_count(schema.users.len() as u64, "user");
+    match count_continuous_queries(&schema.databases, selection) {
+        1 => format!("{users}; 1 continuous query"),
+        query_count => format!("{users}; {query_count} continuous queries"),
+    }
+}
+
+/// Reads one sample shard to estimate the total number of values and the read time.
+fn estimate(
+    source: &MigrationSource,
+    selection: &MigrationSelection,
+    shards: &[SourceShard],
+) -> Result<(), CommandError> {
+    let shards = shards.iter().enumerate();
+    let is_selected = |shard: &SourceShard| selection.target_name(&shard.database).is_some();
+    let selected: Vec<_> = shards
+        .filter(|(_, shard)| is_selected(shard) && shard.bytes > 0)
+        .collect();
+    let small_shards = selected
+        .iter()
+        .filter(|(_, shard)| shard.bytes <= SAMPLE_BYTES);
+    let sample = small_shards.max_by_key(|(_, shard)| shard.bytes);
+    let Some((_, sample)) = sample.or(selected.iter().min_by_key(|(_, shard)| shard.bytes)) else {
+        return Ok(());
+    };
+    let started_at = Instant::now();
+    let mut values = 0;
+    source.open_shard(sample).read(&mut |result| {
+        if let Ok(table) = result {
+            values += table.rows() * table.fields.len();
+        }
+        Ok(())
+    })?;
+    let total: u64 = selected.iter().map(|(_, shard)| shard.bytes).sum();
+    let scale = total as f64 / sample.bytes as f64;
+    print(&format!(
+        "{}, about {:.1} million values (estimated from one shard); reading takes {:.0} s on one CPU, and writing to the node takes longer\n",
+        format_bytes(total),
+        values as f64 * scale / 1e6,
+        started_at.elapsed().as_secs_f64() * scale
+    ));
+    Ok(())
 }
 
 /// Counts what a run copies from an InfluxDB 2.x, and what `finish` creates.

@@ -7,7 +7,7 @@ use client::output::CommandError;
 use points::{FieldColumn, Table, TimeSpan, Values};
 
 use super::losses::{DataLoss, EXPIRED, LossSummary};
-use super::source::OpenShard;
+use super::open_shard::OpenShard;
 
 /// The time bounds of the points to copy, in nanoseconds since 1970.
 #[derive(Debug, Clone, Copy)]

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::connection::ConnectionError;
 use client::output::{
-    CommandError, PartialFailure, escape_line, format_bytes, format_count, format_table, print,
-    print_json,
+    CommandError, PartialFailure, escape_line, format_bytes, format_count, format_table, print_json,
 };
 use observability::secrets::redact_urls_in;
 use storage::migration::ValueOutcome;
 
+use super::output::RunOutput;
 use super::run::now_ns;
 use super::state::{CopiedShard, MigrationReport, PolicyReport, ReportEntry, ValueDifference};
 use super::verification::is_fault;
@@ -55,7 +55,7 @@ pub fn explain_overlaps(jobs: &[MigrationJob], results: &[JobResult]) -> Vec<Str
         let ids: Vec<u64> = job.range.shards.iter().map(|shard| shard.id).collect();
         format!(
             "the shards {ids:?} of {} overlap. If a point was written to two of them, InfluxDB returns both values, and \
-             the node keeps one; to accept that, finish with --force",
+             the node keeps one",
             job.source_database
         )
     };
@@ -210,17 +210,18 @@ fn format_comparison(policy: &PolicyReport) -> String {
     }
 }
 
-pub fn print_report(report: &MigrationReport, as_json: bool) {
-    if as_json {
-        let mut json = serde_json::json!(report);
-        // The destinations of subscriptions may contain passwords.
-        json["postponed"] = report
-            .postponed
-            .iter()
-            .map(|text| redact_urls_in(text))
-            .collect();
-        return print_json(&json);
-    }
+pub fn print_as_json(report: &MigrationReport) {
+    let mut json = serde_json::json!(report);
+    // The destinations of subscriptions may contain passwords.
+    json["postponed"] = report
+        .postponed
+        .iter()
+        .map(|text| redact_urls_in(text))
+        .collect();
+    print_json(&json);
+}
+
+pub fn print_report(report: &MigrationReport, output: &RunOutput) {
     let header = [
         "DATABASE",
         "POLICY",
@@ -242,13 +243,15 @@ pub fn print_report(report: &MigrationReport, as_json: bool) {
             format_comparison(policy),
         ]
     }));
-    let lines = detail_lines(report);
-    print(&lines.iter().fold(format_table(&rows), |text, line| {
-        text + &escape_line(line) + "\n"
-    }));
+    output.print(&format_table(&rows));
+
+    let print_line = |line: &String| output.print(&format!("{}\n", escape_line(line)));
+    fault_lines(report).iter().for_each(print_line);
+    report.notes.iter().for_each(|note| output.note(note));
+    closing_lines(report).iter().for_each(print_line);
 }
 
-fn detail_lines(report: &MigrationReport) -> Vec<String> {
+fn fault_lines(report: &MigrationReport) -> Vec<String> {
     let mut differences: Vec<_> = report
         .policies
         .iter()
@@ -287,8 +290,11 @@ fn detail_lines(report: &MigrationReport) -> Vec<String> {
             .iter()
             .map(|problem| format!("error: {problem}")),
     );
-    lines.extend(report.notes.iter().map(|note| format!("note: {note}")));
+    lines
+}
 
+fn closing_lines(report: &MigrationReport) -> Vec<String> {
+    let mut lines = Vec::new();
     let unchanged: usize = report
         .policies
         .iter()

@@ -13,7 +13,7 @@ use super::node_api::NodeApi;
 use super::run::RunCommand;
 use super::selection::MigrationSelection;
 use super::source::SourceOptions;
-use super::{MigrationArgs, SchemaPart, StateFileArgs, TargetOptions};
+use super::{MigrationArgs, RunOutput, SchemaPart, StateFileArgs, TargetOptions};
 
 /// What is restored.
 #[derive(Debug, Default)]
@@ -39,10 +39,7 @@ impl BackupRestore<'_> {
     /// Prints the report or the error, and returns the status of `hyperbytedb migrate run`. After a full or partial
     /// success, the caller must close the migration. Otherwise it is cancelled.
     pub fn run(self) -> ExitCode {
-        let target = TargetOptions {
-            to: None,
-            connection: self.node,
-        };
+        let target = TargetOptions::new(self.node, RunOutput::Own);
         let migration = MigrationArgs {
             source: SourceOptions::for_restore(self.directory, self.missing_shards_are_empty),
             target: target.clone(),

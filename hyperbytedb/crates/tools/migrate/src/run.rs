@@ -6,7 +6,6 @@ use std::thread;
 use chrono::Utc;
 use clap::Args;
 use client::output::{CommandError, print, warn};
-use client::progress::ProgressDisplay;
 use migration_protocol::{CompleteRequest, DatabaseStatus, MigrationStatus, is_older};
 use parking_lot::Mutex;
 use storage::TimeSpan;
@@ -98,7 +97,6 @@ impl RunCommand {
             return PlanCommand {
                 migration: args.clone(),
                 save_extras: None,
-                before_takeover: false,
             }
             .show();
         }
@@ -239,7 +237,7 @@ impl MigrationRun<'_> {
                 .map(ReportEntry::Saved),
         );
         entries.into_iter().try_for_each(|entry| state.add(entry))?;
-        report::print_report(&state.report, false);
+        report::print_report(&state.report, &self.args.target.output);
         Ok(state)
     }
 
@@ -370,7 +368,8 @@ impl MigrationRun<'_> {
             MigrationSource::Files(_) => thread::available_parallelism().map_or(1, usize::from),
         });
         let bytes: u64 = jobs.iter().map(MigrationJob::bytes).sum();
-        let progress = Mutex::new(ProgressDisplay::new(Some(bytes).filter(|bytes| *bytes > 0)));
+        let total_bytes = Some(bytes).filter(|bytes| *bytes > 0);
+        let progress = Mutex::new(self.args.target.output.progress_display(total_bytes));
         let queue = Mutex::new(jobs.iter().enumerate());
         let failure = Mutex::new(None);
         let results = Mutex::new(vec![JobResult::default(); jobs.len()]);
@@ -413,7 +412,6 @@ impl VerifyCommand {
             return PlanCommand {
                 migration: args.clone(),
                 save_extras: None,
-                before_takeover: false,
             }
             .show();
         }
@@ -458,7 +456,7 @@ impl VerifyCommand {
         report::build_entries(&jobs, &results, notes, problems)
             .into_iter()
             .for_each(|entry| report.add(entry));
-        report::print_report(&report, false);
+        report::print_report(&report, &args.target.output);
         report::check_outcome(&report, self.allow_client_changes)
     }
 }
@@ -554,7 +552,8 @@ fn plan_jobs(
         }
 
         let is_complete = duration_ns.is_none() || source.is_complete(source_database, policy);
-        if !is_complete {
+        // For a directory, the unread paths that have caused this are problems already.
+        if !is_complete && !source.is_directory() {
             problems.push(format!(
                 "the backup may not contain all of {source_database}.{policy}: use a full backup, or select its contents with \
                  the --db and --rp of `hyperbytedb migrate`"

@@ -80,6 +80,14 @@ impl MigrationSelection {
         }
     }
 
+    /// Selects as these values of `--db` do.
+    pub fn from_databases(databases: &[&str]) -> Self {
+        Self {
+            databases: databases.iter().map(ToString::to_string).collect(),
+            ..Self::default()
+        }
+    }
+
     /// The name of a database on the target node; `None` if it is not selected.
     pub fn target_name<'a>(&'a self, database: &'a str) -> Option<&'a str> {
         if let Some(names) = &self.exact_names {
@@ -345,17 +353,6 @@ impl MigrationSelection {
             nanoseconds(self.start, TIME_MIN),
             nanoseconds(self.end, TIME_MAX),
         )
-    }
-}
-
-#[cfg(test)]
-impl MigrationSelection {
-    /// Builds a selection from `--db` arguments.
-    pub fn from_databases(databases: &[&str]) -> Self {
-        Self {
-            databases: databases.iter().map(ToString::to_string).collect(),
-            ..Self::default()
-        }
     }
 }
 

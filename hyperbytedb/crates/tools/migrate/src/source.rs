@@ -10,19 +10,17 @@ use client::connection::{Connection, ConnectionError};
 use client::influx_login::InfluxLogin;
 use client::output::CommandError;
 use client::server_url::has_port;
-use influxdb_files::{
-    Column, Corruption, CorruptionKind, Dataset, Inventory, Schema, SeriesRows, ShardBatches,
-};
+use influxdb_files::{Dataset, InfluxSource, Inventory, Schema};
 use migration_protocol::MigrationStatus;
 use observability::secrets::redact_url;
-use points::{FieldColumn, Strings, Table, TagSet, Values};
 
 use super::arguments::{option, path_option};
-use super::losses::{DataLoss, NAME_NOT_UTF8, NOT_UTF8};
+use super::losses::DataLoss;
+use super::open_shard::{OpenShard, describe_shard_error};
 use super::selection::MigrationSelection;
 use super::server::InfluxServer;
-use super::shard_marks;
 use super::v2::{Places, V2Source, place_buckets};
+use super::{shard_marks, unserved};
 
 /// The optional prefix of a backup's path.
 const BACKUP_PREFIX: &str = "backup:";
@@ -30,7 +28,6 @@ const BACKUP_PREFIX: &str = "backup:";
 const URL_MARK: &str = "url:";
 /// The beginning of the mark that records the id in a server's files.
 const ID_MARK: &str = "cluster:";
-const MISSING_SHARD_HINT: &str = "add --missing-shards-are-empty if you know that it has no points";
 
 /// The source InfluxDB of the migration.
 #[derive(Debug, Clone, Args)]
@@ -67,10 +64,23 @@ pub struct ReadOptions {
     /// lost. If an earlier run has copied points from such a shard, a run with this option deletes them from the node.
     #[arg(long)]
     missing_shards_are_empty: bool,
-    /// Choose among several backups as `influxd restore` does, and take only the selected buckets of InfluxDB 2.x, without
-    /// their ids and what else belongs to the organization
     #[arg(skip)]
-    for_restore: bool,
+    purpose: ReadPurpose,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+enum ReadPurpose {
+    #[default]
+    Migration,
+    /// Chooses among several backups as `influxd restore` does, and takes only the selected buckets of InfluxDB 2.x, without
+    /// their ids and what else belongs to the organization.
+    Restore,
+    /// Reads the directories of a server, which the caller has found, for a node that has nothing else.
+    NewNode {
+        location: InfluxSource,
+        /// The node is to answer as this server did, so what the server does not serve is no loss.
+        is_takeover: bool,
+    },
 }
 
 pub enum MigrationSource {
@@ -80,6 +90,8 @@ pub enum MigrationSource {
 
 pub struct FileSource {
     is_restore: bool,
+    /// Set if InfluxDB is running, and the caller does not stop it by itself.
+    running_note: Option<String>,
     dataset: Dataset,
     as_of_ns: Option<i64>,
     /// The files before any of them was read; `None` for a backup.
@@ -104,17 +116,6 @@ pub struct SourceShard {
     pub bytes: u64,
 }
 
-/// A shard that is ready to be read.
-pub enum OpenShard<'a> {
-    Files {
-        reader: Box<ShardBatches>,
-        accepts_missing: bool,
-    },
-    Server(&'a InfluxServer, usize),
-    Empty,
-    Unreadable(DataLoss),
-}
-
 impl ReadOptions {
     /// Returns these options, with each omitted one taken from `earlier`. The login is never remembered.
     pub fn with_defaults(&self, earlier: Self) -> Self {
@@ -137,7 +138,25 @@ impl SourceOptions {
             from: format!("{BACKUP_PREFIX}{}", directory.display()),
             reading: ReadOptions {
                 missing_shards_are_empty,
-                for_restore: true,
+                purpose: ReadPurpose::Restore,
+                ..ReadOptions::default()
+            },
+        }
+    }
+
+    pub fn for_new_node(
+        location: &InfluxSource,
+        missing_shards_are_empty: bool,
+        is_takeover: bool,
+    ) -> Self {
+        Self {
+            from: location.path().display().to_string(),
+            reading: ReadOptions {
+                missing_shards_are_empty,
+                purpose: ReadPurpose::NewNode {
+                    location: location.clone(),
+                    is_takeover,
+                },
                 ..ReadOptions::default()
             },
         }
@@ -208,6 +227,44 @@ impl SourceOptions {
             )?)));
         }
 
+        let location = self.find_files()?;
+        let inventory = Inventory::take(&location);
+        let dataset = match self.reading.purpose {
+            ReadPurpose::Restore => influxdb_files::open_for_restore(&location)?,
+            ReadPurpose::NewNode {
+                is_takeover: true, ..
+            } => influxdb_files::open_as_served(&location)?,
+            ReadPurpose::Migration | ReadPurpose::NewNode { .. } => {
+                influxdb_files::open(&location)?
+            }
+        };
+
+        let as_of_ns = match &location {
+            InfluxSource::Directories(directories) => {
+                last_change_ns(&[&directories.meta, &directories.data, &directories.wal])
+            }
+            InfluxSource::V2Directories { bolt, data, wal } => last_change_ns(&[bolt, data, wal]),
+            InfluxSource::Backup { .. } | InfluxSource::V2Backup { .. } => dataset.taken_at,
+        };
+
+        let running_note = describe_running_server(&dataset, &location)
+            .filter(|_| !matches!(self.reading.purpose, ReadPurpose::NewNode { .. }));
+        Ok(MigrationSource::Files(Box::new(FileSource {
+            running_note,
+            dataset,
+            as_of_ns,
+            inventory,
+            missing_shards_are_empty: self.reading.missing_shards_are_empty,
+            places: Places::new(),
+            is_restore: self.reading.purpose == ReadPurpose::Restore,
+        })))
+    }
+
+    fn find_files(&self) -> Result<InfluxSource, CommandError> {
+        if let ReadPurpose::NewNode { location, .. } = &self.reading.purpose {
+            return Ok(location.clone());
+        }
+
         let path = self.path();
         if self.from.contains('@') && !path.exists() {
             // It may be a URL with a password, which a file error would reveal.
@@ -224,34 +281,24 @@ impl SourceOptions {
             config: self.reading.from_config.clone(),
             scratch_dir: self.reading.scratch.clone(),
         };
-        let location = influxdb_files::InfluxSource::find(path, &options)?;
-        let inventory = Inventory::take(&location);
-        let dataset = if self.reading.for_restore {
-            influxdb_files::open_for_restore(&location)?
-        } else {
-            influxdb_files::open(&location)?
-        };
-
-        let as_of_ns = match &location {
-            influxdb_files::InfluxSource::Directories { meta, data, wal }
-            | influxdb_files::InfluxSource::V2Directories {
-                bolt: meta,
-                data,
-                wal,
-            } => last_change_ns(&[meta, data, wal]),
-            influxdb_files::InfluxSource::Backup { .. }
-            | influxdb_files::InfluxSource::V2Backup { .. } => dataset.taken_at,
-        };
-
-        Ok(MigrationSource::Files(Box::new(FileSource {
-            dataset,
-            as_of_ns,
-            inventory,
-            missing_shards_are_empty: self.reading.missing_shards_are_empty,
-            places: Places::new(),
-            is_restore: self.reading.for_restore,
-        })))
+        Ok(InfluxSource::find(path, &options)?)
     }
+}
+
+fn describe_running_server(dataset: &Dataset, location: &InfluxSource) -> Option<String> {
+    let evidence = match (dataset.running_server, location) {
+        (Some(process), _) => format!(
+            "{} belongs to a running InfluxDB (process {process})",
+            location.path().display()
+        ),
+        (None, InfluxSource::V2Directories { bolt, .. }) if dataset.is_locked => {
+            format!("{} is locked by a running InfluxDB", bolt.display())
+        }
+        _ => return None,
+    };
+    Some(format!(
+        "{evidence}, so later writes and deletes are not read: stop it before the final run"
+    ))
 }
 
 /// When the directories were last written. They may be a copy, whose data must not replace points that InfluxDB
@@ -405,7 +452,9 @@ impl MigrationSource {
         let Self::Files(files) = self else {
             return Default::default();
         };
-        let mut notes = files.dataset.warnings.clone();
+        let mut notes = Vec::from_iter(files.running_note.clone());
+        notes.extend_from_slice(&files.dataset.warnings);
+        notes.extend(unserved::notes(&files.dataset.shards));
         let mut problems = Vec::new();
         for skipped in &files.dataset.unread {
             let list = if skipped.is_loss() {
@@ -422,6 +471,27 @@ impl MigrationSource {
         (notes, problems)
     }
 
+    /// Describes the selected shards that lack files, without reading any.
+    pub fn find_missing_files(&self, selection: &MigrationSelection) -> Vec<String> {
+        let Self::Files(files) = self else {
+            return Vec::new();
+        };
+
+        files
+            .dataset
+            .shards
+            .iter()
+            .filter(|shard| selection.target_name(&shard.database).is_some())
+            .flat_map(|shard| match shard.find_missing_files() {
+                Ok(gaps) => gaps.iter().map(ToString::to_string).collect(),
+                Err(error) if error.may_be_empty_shard() && files.missing_shards_are_empty => {
+                    Vec::new()
+                }
+                Err(error) => vec![describe_shard_error(&error)],
+            })
+            .collect()
+    }
+
     pub fn open_shard(&self, shard: &SourceShard) -> OpenShard<'_> {
         let files = match self {
             Self::Files(files) => files,
@@ -435,101 +505,14 @@ impl MigrationSource {
                     accepts_missing,
                 };
             }
-            Err(influxdb_files::Error::ShardMissing { .. }) if accepts_missing => {
-                return OpenShard::Empty;
-            }
-            Err(error @ influxdb_files::Error::ShardMissing { .. }) => {
-                format!("{error}; {MISSING_SHARD_HINT}")
-            }
-            Err(error) => error.to_string(),
+            Err(error) if error.may_be_empty_shard() && accepts_missing => return OpenShard::Empty,
+            Err(error) => describe_shard_error(&error),
         };
         OpenShard::Unreadable(DataLoss {
             count: 1,
             reason,
             location: format!("shard {} of {}", shard.id, shard.database),
         })
-    }
-}
-
-impl OpenShard<'_> {
-    /// Reads the points. Each table has rows of one series, sorted by time.
-    ///
-    /// # Errors
-    /// When a server stops responding, or `on_table` fails.
-    pub fn read(
-        self,
-        on_table: &mut dyn FnMut(Result<Table, DataLoss>) -> Result<(), CommandError>,
-    ) -> Result<(), CommandError> {
-        match self {
-            Self::Files {
-                reader,
-                accepts_missing,
-            } => {
-                for result in *reader {
-                    match result {
-                        Err(Corruption {
-                            reason: CorruptionKind::BaseMissing,
-                            ..
-                        }) if accepts_missing => {}
-                        result => on_table(
-                            result
-                                .map(rows_to_table)
-                                .map_err(|corruption| corruption_loss(&corruption)),
-                        )?,
-                    }
-                }
-                Ok(())
-            }
-            Self::Server(server, index) => server.read_shard(index, on_table),
-            Self::Empty => Ok(()),
-            Self::Unreadable(loss) => on_table(Err(loss)),
-        }
-    }
-}
-
-fn corruption_loss(corruption: &Corruption) -> DataLoss {
-    let (count, reason) = match corruption.reason {
-        CorruptionKind::InvalidUtf8Name => (1, NAME_NOT_UTF8.to_string()),
-        CorruptionKind::InvalidUtf8Strings(strings) => (strings as u64, NOT_UTF8.to_string()),
-        CorruptionKind::BaseMissing => (1, format!("{}; {MISSING_SHARD_HINT}", corruption.reason)),
-        other => (1, other.to_string()),
-    };
-    DataLoss {
-        count,
-        reason,
-        location: corruption.to_string(),
-    }
-}
-
-fn rows_to_table(rows: SeriesRows) -> Table {
-    let mut tags = TagSet(rows.tags);
-    tags.0.sort();
-    let fields = rows.fields.into_iter();
-    Table {
-        measurement: rows.measurement,
-        series: vec![tags],
-        series_indexes: vec![0; rows.times.len()],
-        times: rows.times,
-        fields: fields
-            .map(|(name, Column { values, present })| FieldColumn {
-                name,
-                values: convert_values(values),
-                present,
-            })
-            .collect(),
-    }
-}
-
-fn convert_values(values: influxdb_files::Values) -> Values {
-    match values {
-        influxdb_files::Values::Float(values) => Values::Float(values),
-        influxdb_files::Values::Integer(values) => Values::Integer(values),
-        influxdb_files::Values::Boolean(values) => Values::Boolean(values),
-        influxdb_files::Values::Unsigned(values) => Values::Unsigned(values),
-        influxdb_files::Values::String(strings) => Values::String(Strings {
-            offsets: strings.offsets,
-            data: strings.data.into_bytes(),
-        }),
     }
 }
 

@@ -14,7 +14,7 @@ use storage::migration::ValueOutcome;
 
 use super::losses::LossSummary;
 use super::removal::SavedFile;
-use super::{StateFileArgs, report};
+use super::{RunOutput, StateFileArgs, report};
 
 #[derive(Debug, Clone, Args)]
 pub struct StatusCommand {
@@ -28,9 +28,13 @@ pub struct StatusCommand {
 impl StatusCommand {
     pub fn show(&self) -> Result<(), CommandError> {
         let last_run = MigrationReport::read(&self.file.state)?;
-        report::print_report(&last_run, self.json);
+        if self.json {
+            report::print_as_json(&last_run);
+            return Ok(());
+        }
+
+        report::print_report(&last_run, &RunOutput::Own);
         match last_run.finished {
-            _ if self.json => {}
             Some(finished_ns) => print(&format!("finished at {}\n", format_time(finished_ns))),
             None if last_run.policies.is_empty() => print("the last run did not verify any data\n"),
             // The file does not show a cancellation.

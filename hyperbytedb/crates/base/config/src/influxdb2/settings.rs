@@ -2,7 +2,6 @@
 //! it. `influxd` turns its flags into variables, which override the file.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use yaml_rust2::{Yaml, YamlLoader};
@@ -172,14 +171,9 @@ pub(crate) fn from_file(path: &Path) -> Result<V2Settings, String> {
     else {
         return Ok(V2Settings::new());
     };
-    let text = fs::read_to_string(path).map_err(|error| error.to_string());
+    let text = influxdb_conf::read_text(path).map_err(|error| error.to_string());
     let extension = path.extension().unwrap_or_default().to_ascii_lowercase();
-    let entries = text.and_then(|text| {
-        parse(
-            text.trim_start_matches('\u{feff}'),
-            &extension.to_string_lossy(),
-        )
-    });
+    let entries = text.and_then(|text| parse(&text, &extension.to_string_lossy()));
     let entries = entries.map_err(|cause| {
         format!(
             "{}: {cause}. It may name InfluxDB's files or ask for TLS, so repair or remove it",
@@ -253,6 +247,8 @@ fn yaml_text(value: &Yaml) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -4,6 +4,8 @@ use std::fmt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::OnceLock;
 
+use crate::mounts::Mount;
+
 /// The memory that a node plans with.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct MachineMemory {
@@ -90,12 +92,11 @@ impl CgroupMount {
             ["cgroup", _, options] if lists_memory(options) => CgroupVersion::V1,
             _ => return None,
         };
-        let unescape = |path: &str| path.replace("\\040", " ").replace("\\134", "\\").into();
-        let mut paths = mount.split(' ').skip(3).map(unescape);
+        let Mount { root, point } = Mount::parse(mount)?;
         Some(Self {
             version,
-            root: paths.next()?,
-            mount_point: paths.next()?,
+            root,
+            mount_point: point,
         })
     }
 

@@ -2,8 +2,9 @@ use std::fs;
 
 use tempfile::TempDir;
 
+use influxdb_conf::InfluxDbDirectories;
+
 use super::*;
-use crate::volume::InfluxDbDirectories;
 
 /// A process in a directory with these files. `command` has its variables and then its arguments, as in a shell.
 fn process(files: &[(&str, &str)], command: &str) -> (TempDir, InfluxdProcess) {

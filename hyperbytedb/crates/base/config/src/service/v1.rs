@@ -2,16 +2,17 @@
 
 use std::path::{Path, PathBuf};
 
+use influxdb_conf::{InfluxDbDirectories, NamedDirectories};
 use toml::Table;
 
 use super::{InfluxdProcess, ServiceSettings};
-use crate::convert::{display_value, flatten, set_key};
+use crate::convert::set_key;
 use crate::influxdb::{
     CONFIG_PATH_VARIABLE, DEFAULT_CERTIFICATE, InfluxDbSettings, find_usual_influxdb_file,
     read_file,
 };
 use crate::variables::PREFIX;
-use crate::volume::{InfluxDbDirectories, InfluxDbFiles};
+use crate::volume::InfluxDbFiles;
 
 pub(super) fn read(process: &InfluxdProcess) -> Result<ServiceSettings, String> {
     let variables = process.variables(PREFIX);
@@ -28,21 +29,17 @@ pub(super) fn read(process: &InfluxdProcess) -> Result<ServiceSettings, String> 
         None => Table::new(),
     };
 
-    let keys = flatten(&file);
-    let directory = |variable: &str, key: &str, default_name: &str| -> PathBuf {
-        let configured = variables
-            .get(variable)
-            .cloned()
-            .or_else(|| keys.get(key).map(display_value));
-        match configured {
+    let in_file = NamedDirectories::find(&file);
+    let directory = |variable: &str, in_file: Option<&str>, default_name: &str| -> PathBuf {
+        match variables.get(variable).map(String::as_str).or(in_file) {
             Some(path) => process.resolve(path),
             None => process.home.join(".influxdb").join(default_name),
         }
     };
     let files = InfluxDbFiles::V1(InfluxDbDirectories {
-        meta: directory("INFLUXDB_META_DIR", "meta.dir", "meta"),
-        data: directory("INFLUXDB_DATA_DIR", "data.dir", "data"),
-        wal: directory("INFLUXDB_DATA_WAL_DIR", "data.wal-dir", "wal"),
+        meta: directory("INFLUXDB_META_DIR", in_file.meta, "meta"),
+        data: directory("INFLUXDB_DATA_DIR", in_file.data, "data"),
+        wal: directory("INFLUXDB_DATA_WAL_DIR", in_file.wal, "wal"),
     });
 
     let mut influxdb = InfluxDbSettings::new(&file, variables);

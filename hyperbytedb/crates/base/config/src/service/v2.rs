@@ -12,11 +12,9 @@ use crate::influxdb2::settings::{
     BIND_ADDRESS, BOLT_PATH, CONFIG_VARIABLE, ENGINE_PATH, Setting, TLS_FILES, TLS_MIN_VERSION,
     V2Settings, VARIABLE_PREFIX, from_file, from_variables,
 };
-use crate::influxdb2::{BOLT_NAME, SETTINGS, is_unmet};
+use crate::influxdb2::{BOLT_NAME, DEFAULT_DIRECTORY, SETTINGS, is_unmet};
 use crate::volume::InfluxDbFiles;
 
-/// The directory in the home of InfluxDB's user that has its files by default.
-const DEFAULT_DIRECTORY: &str = ".influxdbv2";
 /// The settings that close something, each with the key that opens it on a node.
 const CLOSING_SETTINGS: [(&str, &str); 2] = [
     ("metrics-disabled", "metrics.enabled"),

@@ -4,7 +4,11 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use crate::influxdb::CONFIG_PATH_VARIABLE;
+use influxdb_conf::{InfluxDbDirectories, NamedDirectories};
+
+use super::twins;
+use crate::influxdb::{CONFIG_PATH_VARIABLE, read_file};
+use crate::influxdb2::IMAGE_DATA_ROOT;
 use crate::{Config, Storage};
 
 /// One of the three directories that InfluxDB and this node both have.
@@ -70,15 +74,6 @@ impl DirectoryKind {
         }
     }
 
-    /// The section and key in `influxdb.conf`.
-    fn conf_key(self) -> (&'static str, &'static str) {
-        match self {
-            Self::Meta => ("meta", "dir"),
-            Self::Data => ("data", "dir"),
-            Self::Wal => ("data", "wal-dir"),
-        }
-    }
-
     /// Returns true if `path` is a directory of this kind with an InfluxDB's files in it.
     pub fn is_at(self, path: &Path) -> bool {
         // Shards are at DATABASE/POLICY/SHARD, and the series file at DATABASE/_series/PARTITION.
@@ -131,36 +126,11 @@ fn find_enclosing_data(node_dir: &Path) -> Option<PathBuf> {
         .then(|| parent.into())
 }
 
-/// The directories of an InfluxDB. At least one has its files; the others are where they should be.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct InfluxDbDirectories {
-    pub meta: PathBuf,
-    pub data: PathBuf,
-    pub wal: PathBuf,
-}
-
-impl InfluxDbDirectories {
-    /// Returns true if `meta.db` is in its place.
-    #[must_use]
-    pub fn has_metadata(&self) -> bool {
-        DirectoryKind::Meta.is_at(&self.meta)
-    }
-
-    /// The paths of the directories that exist.
-    #[must_use]
-    pub fn with_files(&self) -> Vec<String> {
-        let paths = [&self.meta, &self.data, &self.wal].into_iter();
-        paths
-            .filter(|path| path.exists())
-            .map(|path| path.display().to_string())
-            .collect()
-    }
-}
-
 /// The places where each of InfluxDB's directories may be, indexed by [`DirectoryKind`].
 pub(super) struct InfluxDbLayout {
     node_dirs: [PathBuf; 3],
     variables: [Option<PathBuf>; 3],
+    has_image_default: [bool; 3],
     in_conf: [Option<PathBuf>; 3],
     /// InfluxDB's data directory, if one of this node's directories would be among its databases.
     enclosing_data: Option<PathBuf>,
@@ -169,27 +139,28 @@ pub(super) struct InfluxDbLayout {
 impl InfluxDbLayout {
     pub fn read(config: &Config) -> Self {
         // The configuration has been loaded, so a file that cannot be read here is one that may be missing.
-        let text = std::env::var_os(CONFIG_PATH_VARIABLE)
-            .and_then(|path| fs::read_to_string(path).ok())
+        let conf = std::env::var(CONFIG_PATH_VARIABLE)
+            .ok()
+            .and_then(|path| read_file(&path).ok())
             .unwrap_or_default();
-        let conf: toml::Table = text
-            .trim_start_matches('\u{feff}')
-            .parse()
-            .unwrap_or_default();
-        let in_conf = |kind: DirectoryKind| {
-            let (section, key) = kind.conf_key();
-            let directory = find_key(find_key(&conf, section)?.as_table()?, key)?;
-            std::path::absolute(directory.as_str()?).ok()
-        };
+        let named = NamedDirectories::find(&conf);
+
+        let variables =
+            DirectoryKind::ALL.map(|kind| std::env::var_os(kind.variable()).map(PathBuf::from));
+        let locate = |path: &Path| Some(twins::resolve(&std::path::absolute(path).ok()?));
+
         let storage = &config.storage;
         let node_dirs = [&storage.meta_dir, &storage.data_dir, &storage.wal_dir]
             .map(|path| std::path::absolute(path).unwrap_or_else(|_| path.into()));
         Self {
             enclosing_data: node_dirs.iter().find_map(|path| find_enclosing_data(path)),
             node_dirs,
-            variables: DirectoryKind::ALL
-                .map(|kind| std::path::absolute(std::env::var_os(kind.variable())?).ok()),
-            in_conf: DirectoryKind::ALL.map(in_conf),
+            has_image_default: variables.each_ref().map(|path| {
+                path.as_ref()
+                    .is_some_and(|path| path.starts_with(IMAGE_DATA_ROOT))
+            }),
+            variables: variables.map(|path| locate(&path?)),
+            in_conf: [named.meta, named.data, named.wal].map(|path| locate(Path::new(path?))),
         }
     }
 
@@ -202,10 +173,19 @@ impl InfluxDbLayout {
         self.variables[kind as usize].as_deref()
     }
 
+    /// Returns true if nothing but our image's variable has chosen this node's directory.
+    pub fn is_image_default(&self, kind: DirectoryKind) -> bool {
+        self.has_image_default[kind as usize] && self.variable(kind) == Some(self.node_dir(kind))
+    }
+
     /// InfluxDB's directory if the variable is only our image's default: the one in its configuration file, or else the
     /// usual one in the same volume.
     pub fn configured(&self, kind: DirectoryKind) -> Option<PathBuf> {
-        let usual = || Some(self.variable(kind)?.with_file_name(kind.usual_name()));
+        let usual = || {
+            Some(twins::resolve(
+                &self.variable(kind)?.with_file_name(kind.usual_name()),
+            ))
+        };
         self.in_conf[kind as usize].clone().or_else(usual)
     }
 
@@ -226,11 +206,18 @@ impl InfluxDbLayout {
             .flatten()
             .chain(&self.enclosing_data)
             .map(|path| path.with_file_name(kind.usual_name()));
-        let configured = variable.into_iter().chain(self.configured(kind));
-        configured
+        let places: Vec<PathBuf> = variable
+            .into_iter()
+            .chain(self.configured(kind))
             .chain(beside_variables)
             .chain([self.node_dir(kind).into()])
-            .collect()
+            .collect();
+
+        let twins = places
+            .iter()
+            .filter_map(|place| twins::find(place))
+            .collect();
+        [places, twins].concat()
     }
 
     fn find(&self, kind: DirectoryKind) -> Option<PathBuf> {
@@ -241,7 +228,7 @@ impl InfluxDbLayout {
         })
     }
 
-    /// Finds an InfluxDB's files, even if only one of its directories has any.
+    /// Finds an InfluxDB's files, even if only one of its directories has any. The others are then where they should be.
     pub fn find_files(&self) -> Option<InfluxDbDirectories> {
         let found = DirectoryKind::ALL.map(|kind| self.find(kind));
         let known = found.iter().flatten().next()?;
@@ -259,14 +246,4 @@ impl InfluxDbLayout {
         });
         Some(InfluxDbDirectories { meta, data, wal })
     }
-}
-
-/// Looks up a key as the converter of `influxdb.conf` does, ignoring case and taking `_` for `-`.
-fn find_key<'a>(table: &'a toml::Table, key: &str) -> Option<&'a toml::Value> {
-    let mut entries = table.iter();
-    entries.find_map(|(name, value)| {
-        name.replace('_', "-")
-            .eq_ignore_ascii_case(key)
-            .then_some(value)
-    })
 }

@@ -36,6 +36,7 @@ impl TestShard {
             end: i64::MAX,
             bytes: 0,
             has_files: true,
+            set_aside_files: Vec::new(),
             location: ShardLocation::Directories {
                 data: self.0.path().join("data"),
                 wal: self.0.path().join("wal"),

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use influxdb_conf::{InfluxDbDirectories, NamedDirectories};
+
 use crate::{Error, FindOptions, InfluxSource};
 
 /// A larger file is assumed not to be a configuration file. It might be an archive, for example.
@@ -22,19 +24,18 @@ impl InfluxConfig {
         if fs::metadata(path).map_err(Error::read(path))?.len() > MAX_CONFIG_BYTES {
             return Err(config_error(path, "it is too large".to_string()));
         }
-        let bytes = fs::read(path).map_err(Error::read(path))?;
-        let text = String::from_utf8_lossy(&bytes);
+        let text = influxdb_conf::read_text(path).map_err(Error::read(path))?;
         // Use only the message: the full error quotes the line, which may contain a secret.
-        let table: toml::Table = toml::from_str(text.trim_start_matches('\u{feff}'))
+        let table: toml::Table = toml::from_str(&text)
             .map_err(|error| config_error(path, error.message().trim().to_string()))?;
-        let directory = |section: &str, key: &str| {
-            Some(path.parent()?.join(table.get(section)?.get(key)?.as_str()?))
-        };
+
+        let named = NamedDirectories::find(&table);
+        let resolve = |directory: Option<&str>| Some(path.parent()?.join(directory?));
         Ok(Self {
             path: path.to_path_buf(),
-            meta: directory("meta", "dir"),
-            data: directory("data", "dir"),
-            wal: directory("data", "wal-dir"),
+            meta: resolve(named.meta),
+            data: resolve(named.data),
+            wal: resolve(named.wal),
         })
     }
 
@@ -62,11 +63,11 @@ impl InfluxConfig {
             directory.ok_or_else(|| config_error(&self.path, format!("it does not set {key}")))
         };
         let wal = options.wal_dir.clone().or(self.wal);
-        Ok(InfluxSource::Directories {
+        Ok(InfluxSource::Directories(InfluxDbDirectories {
             meta: choose(self.meta, "meta", "[meta] dir")?,
             data: choose(self.data, "data", "[data] dir")?,
             wal: choose(wal, "wal", "[data] wal-dir")?,
-        })
+        }))
     }
 }
 

@@ -8,7 +8,7 @@ fn config(directory: &TestDirectory, [meta, data, wal]: [&str; 3]) -> String {
 
 fn directories(directory: &TestDirectory, names: [&str; 3]) -> InfluxSource {
     let [meta, data, wal] = names.map(|name| directory.path(name));
-    InfluxSource::Directories { meta, data, wal }
+    InfluxSource::Directories(InfluxDbDirectories { meta, data, wal })
 }
 
 fn find(directory: &TestDirectory, name: &str) -> Result<InfluxSource, Error> {

@@ -1,8 +1,9 @@
 //! Finds the node that `influxd backup` and `influxd restore` talk to, and the credentials for it.
 //!
 //! InfluxDB serves these commands on port 8088, without authentication. A node serves them through its HTTP API, and
-//! only to administrators. A command that `docker exec` starts has the container's environment but not its arguments,
-//! so the node's configuration files are taken from the command line of process 1.
+//! only to administrators and to those who can read its [`local_key`]. A command that `docker exec` starts has the
+//! container's environment but not its arguments, so the node's configuration files are taken from the command line of
+//! process 1.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -13,7 +14,7 @@ use client::connection::{Connection, ConnectionError};
 use client::login::local_address;
 use client::output::CommandError;
 use client::server_url::{has_port, parse_database_url};
-use config::Config;
+use config::{Config, local_key};
 
 use crate::go_flags::{GoFlags, environment_variable};
 use crate::health::local_endpoint;
@@ -99,8 +100,11 @@ impl NodeTarget {
                 user,
                 environment_variable("INFLUX_PASSWORD").unwrap_or_default(),
             )),
-            // The password of this container's administrator is never sent to another node.
-            None if url.is_none() => container_administrator()?,
+            // The credentials of this container are never sent to another node.
+            None if url.is_none() => match local_key::read(config) {
+                Some(key) => Some((local_key::USER.to_string(), key)),
+                None => container_administrator()?,
+            },
             None => None,
         };
         Ok(Self {

@@ -21,6 +21,10 @@ use self::layout::store_files;
 use super::merge::{Snapshot, create_scratch, link_if_present, reader_config};
 use crate::store::FileStore;
 
+#[derive(Debug, thiserror::Error)]
+#[error("these directories have no points: check the paths")]
+pub(super) struct NoPoints;
+
 /// The points of old directories.
 pub(super) struct OldNode<'a> {
     directories: &'a OldDirectories,
@@ -87,7 +91,7 @@ impl<'a> OldNode<'a> {
                 .iter()
                 .all(|copy| copy.manifest.databases.is_empty())
         {
-            return Err("these directories have no points: check the paths".into());
+            return Err(NoPoints.into());
         }
         Ok(node)
     }

@@ -50,7 +50,7 @@ pub(super) fn lock_for_replacement(
 
 /// Runs a command that fills the node's directories. If root runs it, the service can open them afterwards, or a warning
 /// gives the `chown`. That is no failure, because the service may run as root too.
-pub(super) fn run_repair(
+pub(crate) fn run_repair(
     config: &Config,
     repair: impl FnOnce() -> Result<(), CommandError>,
 ) -> ExitCode {

@@ -304,12 +304,18 @@ impl<'a> Call<'a> {
     /// The selected entry of the configs file; an empty one if there is none, or if the file does not say which but the
     /// command line needs none.
     pub fn config(&self) -> Result<ClientConfig> {
-        let configs = self.configs()?;
+        let has_token = self.setting("token").is_some();
+        let configs = match self.configs() {
+            // The file may belong to another user.
+            Err(_) if self.has_host() && has_token && self.setting("active-config").is_none() => {
+                ClientConfigs::default()
+            }
+            configs => configs?,
+        };
         if let Some((_, config)) = self.named_config(&configs)? {
             return Ok(config.clone());
         }
 
-        let has_token = self.setting("token").is_some();
         match configs.current() {
             Ok(current) => Ok(current.map(|(_, config)| config.clone()).unwrap_or_default()),
             Err(AmbiguousConfigs::NoneActive(_)) if self.has_host() => Ok(ClientConfig::default()),

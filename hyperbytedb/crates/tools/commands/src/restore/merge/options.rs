@@ -17,7 +17,7 @@ use crate::restore::RestoreCommand;
 const MAX_LISTED_NAMES: usize = 50;
 
 /// The options of `restore` that only a merge has.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub struct MergeOptions {
     /// With `--merge`: store the missing values. Without this flag, the command only lists them
     #[arg(long, requires = "merge")]
@@ -81,6 +81,14 @@ fn parse_time(text: &str) -> Result<i64, &'static str> {
 }
 
 impl MergeOptions {
+    /// The options of a merge that has only `--apply`.
+    pub fn applying_all() -> Self {
+        Self {
+            apply: true,
+            ..Self::default()
+        }
+    }
+
     /// Fails if an option for old directories would be ignored.
     pub(super) fn check_fit_for_backup(&self, location: &str) -> Result<(), CommandError> {
         if self.wal_dir.is_none() && self.meta_dir.is_none() && !self.set_aside {
