@@ -96,7 +96,8 @@ const TYPICAL_CONDITIONS: &[(&str, usize)] = &[
         20,
     ),
     (
-        "toUnixTimestamp(toDateTime(time)) BETWEEN 1711756800 AND 1711760400",
+        // The engine refuses to make a Unix time of the rows before 1970.
+        "toUnixTimestamp64Second(toDateTime(time)) BETWEEN 1711756800 AND 1711760400",
         20,
     ),
     (
@@ -219,7 +220,7 @@ fn table_filter_narrows_the_scan_unless_it_reads_a_table() {
 /// Each with whether some scan asks for partial aggregates.
 const AGGREGATES: &[(&str, bool)] = &[
     (
-        "SELECT count(*), COUNT(1), count(note), AVG(cpu.v), sum(u), avg(u), min(n), max(v) FROM cpu",
+        "SELECT count(*), COUNT(1), count(note), AVG(cpu.v), sum(n), avg(u), min(n), max(v) FROM cpu",
         true,
     ),
     (

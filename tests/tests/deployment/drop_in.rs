@@ -254,7 +254,18 @@ fn check_advice_on_old_volume(containers: &DockerRunner) {
 /// A service without a volume is switched, and goes back. An image that declares one stands for InfluxDB's.
 fn check_takeover_of_anonymous_volume(containers: &DockerRunner) {
     let files = influxdb_files();
-    let without_volume = OLD_SERVICE.replace("[VOLUME]", "[]");
+    // Compose 1 overlooks the volumes that an image of BuildKit declares, so there the service must declare it.
+    let is_compose_1 = containers
+        .shell("docker-compose version --short")
+        .starts_with("1.");
+    let without_volume = OLD_SERVICE.replace(
+        "VOLUME",
+        if is_compose_1 {
+            "/var/lib/influxdb"
+        } else {
+            ""
+        },
+    );
     let project = Project::new(containers, &without_volume, "with-volume");
     project.write(
         "Dockerfile",

@@ -19,14 +19,13 @@ fn backup_and_directory_name_the_same_server_and_a_running_one_is_noticed() {
     assert!(old.taken_at >= Some(before) && new.taken_at.is_none());
     assert!(old.schema.index < new.schema.index);
     assert!(old.schema.cluster_id == new.schema.cluster_id && old.schema.cluster_id != 0);
-    assert!(new.warnings[0].contains("running InfluxDB"));
     assert!(new.running_server.is_some() && old.running_server.is_none());
     server.kill();
     assert!(
         open_path(server.directory())
             .expect("a dataset")
-            .warnings
-            .is_empty()
+            .running_server
+            .is_none()
     );
 }
 

@@ -11,6 +11,21 @@ const CLIENT_UNIT: &str = r"
 
 #[test]
 #[ignore = "make machines"]
+fn variable_that_turns_authentication_on_after_the_takeover_closes_the_node_as_root() {
+    let machine = Machine::boot();
+    machine.run("echo >/etc/default/influxdb; systemctl restart influxdb");
+    machine.wait_for(Server::InfluxDb);
+    machine.run("hyperbytedb take-over --yes");
+
+    machine.run(
+        "echo INFLUXDB_HTTP_AUTH_ENABLED=true >/etc/default/influxdb; systemctl restart influxdb",
+    );
+
+    assert_eq!(machine.run(ANONYMOUS_STATUS), "401");
+}
+
+#[test]
+#[ignore = "make machines"]
 fn start_of_influxdbs_service_starts_the_node_and_follows_only_a_change_that_closes_it_as_root() {
     let machine = Machine::boot();
     machine.run("echo >/etc/default/influxdb; systemctl restart influxdb");

@@ -30,6 +30,8 @@ impl Card {
 
         let home = Home::start_in(sandbox);
         home.execute("DROP SERIES FROM wether WHERE room = 'gone'; ALTER MEASUREMENT wether RENAME TO weather");
+        // The delete has asked for a flush, which must not take the next points along.
+        home.node.client().flush();
         home.write(&hourly("latest", 0, 2));
         Self::of(home)
     }

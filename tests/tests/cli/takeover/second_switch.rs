@@ -1,6 +1,7 @@
 //! The owner has gone back to InfluxDB, and switches again.
 
 use std::fs;
+use std::process::Command;
 
 use process_tests::node::find_files;
 use process_tests::{InfluxDb, Sandbox, tools, wait};
@@ -23,15 +24,19 @@ fn switched_back() -> Sandbox {
     sandbox
 }
 
-/// Runs the command with this option that the refusal of a start names.
-fn follow_refusal(sandbox: &Sandbox, option: &str) -> String {
+/// The command with this option that the refusal of a start names.
+fn refused_command(sandbox: &Sandbox, option: &str) -> Command {
     let message = failure(sandbox);
     let command = quoted_lines(&message, "hyperbytedb ")
         .into_iter()
         .find(|command| command.ends_with(option))
         .expect(&message);
 
-    tools::run(&mut run_quoted_command(sandbox, &format!("    {command}")))
+    run_quoted_command(sandbox, &format!("    {command}"))
+}
+
+fn follow_refusal(sandbox: &Sandbox, option: &str) -> String {
+    tools::run(&mut refused_command(sandbox, option))
 }
 
 #[test]
@@ -77,14 +82,52 @@ fn node_that_has_required_credentials_still_does_after_a_second_copy() {
         .client()
         .write("d", "m v=3 3");
 
-    follow_refusal(&sandbox, "--again");
+    let command = refused_command(&sandbox, "--again").output().unwrap();
 
-    let status = sandbox
-        .start()
+    let output = String::from_utf8([command.stdout, command.stderr].concat()).unwrap();
+    let (_, password) = output
+        .split_once("operator with the password ")
+        .expect(&output);
+    let node = sandbox.start();
+    let status = |login: &str| {
+        node.client()
+            .get(&format!("/query?db=d&q=SELECT+v+FROM+m{login}"))
+            .status
+    };
+    assert_eq!(status(""), 401);
+    assert_eq!(status(&format!("&u=operator&p={}", &password[..32])), 200);
+}
+
+#[test]
+fn second_copy_keeps_a_longer_duration_of_the_first_and_fails_if_a_value_differs() {
+    let influxdb = InfluxDb::start();
+    influxdb
         .client()
-        .get("/query?db=d&q=SELECT+v+FROM+m")
-        .status;
-    assert!([401, 403].contains(&status), "{status}");
+        .run("CREATE DATABASE d WITH DURATION 7d NAME week");
+    let now_ns = jiff::Timestamp::now().as_nanosecond();
+    influxdb.client().write("d", &format!("m v=2 {now_ns}"));
+    let files = influxdb.stop();
+    let sandbox = on_volume(files.path(), &[]);
+    let node = sandbox.start();
+    node.client()
+        .run("ALTER RETENTION POLICY week ON d DURATION INF");
+    node.client()
+        .write("d", &format!("m v=1 1\nm v=20 {now_ns}"));
+    node.stop();
+    start_influxdb_again(&sandbox)
+        .client()
+        .write("d", &format!("m v=3 {}", now_ns + 1));
+
+    let command = refused_command(&sandbox, "--again").output().unwrap();
+
+    assert_eq!(command.status.code(), Some(3), "{command:?}");
+    let output = String::from_utf8([command.stdout, command.stderr].concat()).unwrap();
+    assert!(
+        output.contains("InfluxDB's value in place of 1 different value")
+            && output.contains("Keep it"),
+        "{output}"
+    );
+    assert_eq!(values(sandbox.start().client()), json!([1, 2, 3]));
 }
 
 #[test]

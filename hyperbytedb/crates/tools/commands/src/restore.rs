@@ -128,11 +128,11 @@ pub fn run(command: &RestoreCommand, config: &Config) -> ExitCode {
     }
 }
 
-/// Adds to a running node the values in a stopped node's `files`, `wal` and `meta` that it lacks, and prints the report.
+/// Adds a takeover's first copy, with its `files`, `wal` and `meta`, to the node that has the second, and prints the report.
 ///
 /// # Errors
-/// As `restore --merge --apply`, except that the stopped node need not have any points.
-pub fn merge_stopped_node(root: &Path, connection: Connection) -> Result<(), CommandError> {
+/// As `restore --merge --apply`, but different values are a partial failure, and the copy need not have any points.
+pub fn merge_earlier_copy(root: &Path, connection: Connection) -> Result<(), CommandError> {
     let command = RestoreCommand {
         from: root.to_string_lossy().into_owned(),
         manifest: None,
@@ -141,7 +141,7 @@ pub fn merge_stopped_node(root: &Path, connection: Connection) -> Result<(), Com
         database: None,
         name: None,
         merge: true,
-        merge_options: MergeOptions::applying_all(),
+        merge_options: MergeOptions::for_earlier_copy(),
         connection,
     };
 
@@ -149,6 +149,14 @@ pub fn merge_stopped_node(root: &Path, connection: Connection) -> Result<(), Com
         Err(error) if error.is::<NoPoints>() => Ok(()),
         outcome => outcome,
     }
+}
+
+/// Returns true if a node holds the catalog in this directory.
+///
+/// # Errors
+/// When its lock cannot be examined.
+pub fn is_node_running(meta_dir: &Path) -> Result<bool, CommandError> {
+    Ok(storage::DirectoryLock::is_held(meta_dir)?)
 }
 
 /// Returns true if the arguments of `restore` make it write to a running node, and not to local directories.

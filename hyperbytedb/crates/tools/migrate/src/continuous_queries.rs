@@ -71,9 +71,7 @@ pub fn start(
             Err(ConnectionError::Rejected(_)) if is_taken() => output.warn(&format!(
                 "a client already created a different query with this name, which is kept: {statement}"
             )),
-            Err(ConnectionError::Rejected(reason)) => failures.of_queries.push(format!(
-                "the node refuses this continuous query ({reason}), so it stays behind: {statement}"
-            )),
+            Err(ConnectionError::Rejected(reason)) => failures.of_queries.push(reason),
             Err(error) => failures.others.push(error.to_string()),
         }
     }
@@ -88,13 +86,15 @@ pub fn start(
     Ok(failures)
 }
 
-/// A note for each selected query that reads or writes a policy which InfluxDB lacks.
+/// A note for each selected query that reads or writes a policy which the node will lack.
 pub fn name_dead(schema: &Schema, selection: &MigrationSelection) -> Vec<String> {
     let exists = |name: &PolicyName<'_>| {
         schema
             .databases
             .iter()
-            .filter(|database| database.name == name.database)
+            .filter(|database| {
+                database.name == name.database && selection.target_name(&database.name).is_some()
+            })
             .flat_map(|database| &database.policies)
             .any(|policy| policy.name == name.policy)
     };
@@ -105,7 +105,7 @@ pub fn name_dead(schema: &Schema, selection: &MigrationSelection) -> Vec<String>
             .filter_map(backfills::policy_name)
             .find(|name| !exists(name))?;
         Some(format!(
-            "the continuous query {:?} on {:?} names {:?}.{:?}, which InfluxDB lacks, and so stays behind",
+            "the continuous query {:?} on {:?} names {:?}.{:?}, which InfluxDB lacks or which is not copied, and so stays behind",
             query.name, query.database, missing.database, missing.policy
         ))
     };

@@ -452,7 +452,9 @@ impl FinishCommand {
         let Some(run) = run.filter(|_| self.takeover().is_some()) else {
             return Ok([failures.of_queries, failures.others].concat());
         };
-        for note in failures.of_queries {
+        for failure in failures.of_queries {
+            let note =
+                format!("the takeover goes on although a continuous query has failed: {failure}");
             self.output().note(&note);
             run.state.add(ReportEntry::Note(note))?;
         }

@@ -96,13 +96,13 @@ impl ManualMigration<'_> {
             format!(
                 "To get the points of both servers, stop this node and InfluxDB, and run this command. It copies InfluxDB's data \
                  again, adds this node's points and dashboards, and moves the present copy aside. Users, tokens, tasks and \
-                 continuous queries become those of InfluxDB:\n\n{}",
+                 continuous queries become those of InfluxDB. What was deleted on only one of the two comes back:\n\n{}",
                 self.commands(" --again")
             )
         };
 
         format!(
-            "{again}\nTo keep the present copy, without what InfluxDB has received since, run this command:\n\n{}\n\
+            "{again}\nTo keep the present copy, as is right if no client has written to InfluxDB since, run this command:\n\n{}\n\
              Then start this node again. See docs/reference/drop-in.md#a-second-switch",
             self.commands(" --keep-copy")
         )
@@ -214,6 +214,25 @@ impl ManualMigration<'_> {
             }
         }
     }
+}
+
+/// Says what to do with the copy that a second one has replaced. `is_complete` says that the second has all its values.
+pub(super) fn after_second_copy(aside: &Path, is_complete: bool) -> String {
+    let advice = if is_complete {
+        "Delete it when the node has all that you need.".to_string()
+    } else {
+        format!(
+            "Keep it, because it may have values that the new copy lacks. To look at them, run `hyperbytedb restore --merge \
+             --from {} --db NAME --as NEW_NAME --apply` once the node runs. To take them, see \"Values that differ\" in \
+             docs/reference/backup.md.",
+            shell_quote(aside)
+        )
+    };
+    format!(
+        "\nThe earlier copy is now in {}. {advice} What was deleted on only one of the two servers is back, so repeat those \
+         deletes.\n",
+        aside.display()
+    )
 }
 
 /// When `migrate-volume` completed `target`, if it has. A node changes only the directories inside it. Whether

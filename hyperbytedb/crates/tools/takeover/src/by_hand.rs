@@ -7,13 +7,14 @@ use std::process::ExitCode;
 use std::sync::atomic::AtomicBool;
 
 use clap::Args;
-use client::output::{fail, print};
+use client::output::{fail, print, warn};
+use commands::restore::is_node_running;
 use config::Config;
 use config::volume::{self, Account, InfluxDbFiles};
 use influxdb_conf::InfluxDbDirectories;
 use migrate::{RunOutput, SourceChoices};
 
-use super::advice::node_variables;
+use super::advice::{after_second_copy, node_variables};
 use super::copy::{CopyError, CopySource, Staging, VolumeCopy, io_error};
 use super::passage::allow_passage;
 use super::record::{self, CopyRecord};
@@ -52,7 +53,7 @@ pub struct MigrateVolumeCommand {
     /// Replace the copy of an earlier takeover, after InfluxDB has run again.
     ///
     /// The new copy also gets the points and dashboards of the earlier one, which is then moved aside. Its users, tokens, tasks
-    /// and continuous queries are those of InfluxDB. Without --db, those of the earlier copy apply. The node must be stopped.
+    /// and continuous queries are those of InfluxDB. What was deleted on only one of the two comes back. Without --db, those of the earlier copy apply. The node must be stopped.
     #[arg(long)]
     again: bool,
     /// Copy nothing, but let the node serve the copy of an earlier takeover although InfluxDB has run again
@@ -86,8 +87,16 @@ impl MigrateVolumeCommand {
     pub fn run(&self, config: &Config) -> ExitCode {
         match self.execute(config) {
             Ok(exit_status) => exit_status.into(),
-            Err(error @ CopyError::Incomplete { exit_status, .. }) => {
+            Err(
+                error @ CopyError::Incomplete {
+                    exit_status,
+                    is_lasting,
+                },
+            ) => {
                 let _failed = fail(&error);
+                if is_lasting {
+                    warn("to accept the result as it is, add --force");
+                }
                 exit_status.into()
             }
             Err(error) => fail(&error),
@@ -121,8 +130,15 @@ impl MigrateVolumeCommand {
         let is_takeover = self.take_over || self.again || is_found_by_node;
 
         let earlier = self.again.then(|| read_record(target)).transpose()?;
-        let databases = match &earlier {
-            Some(earlier) if self.databases.is_empty() => &earlier.databases,
+        let meta = target.join("meta");
+        if self.again && is_node_running(&meta).map_err(CopyError::Merge)? {
+            return Err(CopyError::NodeIsRunning(target.into()));
+        }
+        let databases = match earlier
+            .as_ref()
+            .and_then(|earlier| earlier.databases.as_ref())
+        {
+            Some(earlier) if self.databases.is_empty() => earlier,
             _ => &self.databases,
         };
 
@@ -162,10 +178,7 @@ impl MigrateVolumeCommand {
 
         if let Some(aside) = aside {
             fs::rename(target, &aside).map_err(io_error(&aside))?;
-            print(&format!(
-                "\nThe earlier copy is now in {}. Delete it when the node has all that you need.\n",
-                aside.display()
-            ));
+            print(&after_second_copy(&aside, exit_status == 0));
         }
         staging.publish()?;
 

@@ -14,7 +14,7 @@ use std::sync::atomic::AtomicBool;
 
 use client::connection::{Connection, ConnectionError};
 use client::output::{CommandError, EXIT_PARTIAL, PartialFailure};
-use commands::restore::merge_stopped_node;
+use commands::restore::merge_earlier_copy;
 use config::influxdb2::{FOLLOWS_FILE_MARKER, IGNORES_V1_MARKER};
 use config::notifications::may_allow;
 use config::volume::InfluxDbFiles;
@@ -48,6 +48,8 @@ pub(super) enum CopyError {
         "the settings have a cluster or S3, which would not match a new copy: use --keep-copy instead of --again"
     )]
     SharedCopy,
+    #[error("a node is running on {}: stop it, and repeat the command", .0.display())]
+    NodeIsRunning(PathBuf),
     #[error("{}: {error}", path.display())]
     Io { path: PathBuf, error: io::Error },
     #[error("cannot run the temporary node: {0}")]
@@ -173,7 +175,7 @@ impl VolumeCopy<'_> {
         let (mut exit_status, notes) = self.migrate(node, root)?;
 
         if let Some(earlier_copy) = self.earlier_copy {
-            match merge_stopped_node(earlier_copy, node.clone()) {
+            match merge_earlier_copy(earlier_copy, node.clone()) {
                 Ok(()) => {}
                 // The earlier copy stays, so what cannot be added is not lost.
                 Err(error) if error.is::<PartialFailure>() => {
@@ -196,23 +198,22 @@ impl VolumeCopy<'_> {
 
     /// Writes the files by which the node remembers how its clients reach it.
     fn write_markers(&self, staging: &Staging) -> Result<(), CopyError> {
-        let had_marker = |name: &str| {
-            self.earlier_copy
-                .is_some_and(|root| root.join("meta").join(name).exists())
-        };
         let markers = [
             (FOLLOWS_FILE_MARKER, self.source.files.is_v2()),
             (IGNORES_V1_MARKER, self.config.influxdb2.ignores_v1_server),
-            (
-                secured_marker::FILE_NAME,
-                had_marker(secured_marker::FILE_NAME),
-            ),
+            (secured_marker::FILE_NAME, self.was_secured()),
         ];
 
         markers
             .into_iter()
             .filter(|(_, is_due)| *is_due)
             .try_for_each(|(name, _)| staging.write(&format!("meta/{name}"), ""))
+    }
+
+    /// Returns true if the node has required credentials while it served the earlier copy.
+    fn was_secured(&self) -> bool {
+        self.earlier_copy
+            .is_some_and(|root| root.join("meta").join(secured_marker::FILE_NAME).exists())
     }
 
     /// Warns an owner who would remove InfluxDB's data directory with the node's in it.
@@ -291,7 +292,10 @@ impl VolumeCopy<'_> {
         let summary = accounts::describe_arrivals(node, is_v2)?;
         self.output.print(&format!("{summary}\n"));
 
-        if is_v2 && let Some((name, password)) = accounts::ensure_admin(node)? {
+        // The administrator of an earlier copy stays behind, and anybody could take their place.
+        let needs_admin =
+            is_v2 || self.was_secured() || self.earlier_copy.is_some() && self.config.auth.enabled;
+        if needs_admin && let Some((name, password)) = accounts::ensure_admin(node)? {
             self.output.note(&format!(
                 "created the administrator {name} with the password {password}"
             ));

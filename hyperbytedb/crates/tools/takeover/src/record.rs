@@ -66,9 +66,9 @@ pub(super) struct CopyRecord {
     copied_at: i64,
     report: TakeoverReport,
     source: Inventory,
-    /// The values of `--db`.
+    /// The values of `--db`; `None` in a record that does not tell.
     #[serde(default)]
-    pub databases: Vec<String>,
+    pub databases: Option<Vec<String>>,
 }
 
 impl CopyRecord {
@@ -77,7 +77,7 @@ impl CopyRecord {
             copied_at: Utc::now().timestamp(),
             report,
             source,
-            databases: choices.databases.clone(),
+            databases: Some(choices.databases.clone()),
         }
     }
 
@@ -113,7 +113,7 @@ impl CopyRecord {
         let source = self.source.source();
         if matches!(source, InfluxSource::Directories(_)) {
             let choices = SourceChoices {
-                databases: self.databases.clone(),
+                databases: self.databases.clone().unwrap_or_default(),
                 ..SourceChoices::default()
             };
             return self.source.find_grown_file(|name| choices.selects(name));
@@ -158,9 +158,15 @@ impl CopyRecord {
             _ => MACHINE_STEPS.to_string(),
         };
 
+        let selection = match self.databases {
+            None => {
+                "If you made the copy with --db, add the same options to any command that copies again. "
+            }
+            Some(_) => "",
+        };
         format!(
-            "InfluxDB has run again since its data was copied on {}, because {} is new or has changed. This node lacks what \
-             InfluxDB has received since. {steps}",
+            "InfluxDB has run again since its data was copied on {}, because {} is new or has changed. This node lacks \
+             whatever InfluxDB has received since. {selection}{steps}",
             self.copy_time().format("%Y-%m-%d at %H:%M UTC"),
             changed.display()
         )

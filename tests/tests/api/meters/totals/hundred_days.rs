@@ -305,9 +305,6 @@ impl Household {
 }
 
 fn backfill_all(client: &Client) {
-    // After an outage, the node may be running backfills of its own.
-    backfill(client, "SHOW BACKFILLS");
-
     let statements = QUERIES.map(|query| format!("BACKFILL CONTINUOUS QUERY {} ON db", query.name));
     for (state, error) in backfill(client, &statements.join(";")) {
         let has_kept_results = error
@@ -363,6 +360,8 @@ fn stored_totals_never_get_worse_and_are_right_after_each_backfill() {
             household.set_clock(&clock, hour);
         }
         household.wait_for_runs(node.client(), hour);
+        // Otherwise the backfill of an outage could store a total after this check, which the next batch would outdate.
+        backfill(node.client(), "SHOW BACKFILLS");
         household.check(node.client(), today, false);
 
         if today >= DAYS || today - backfilled_day >= BACKFILL_DAYS || rng.below(15) == 0 {

@@ -123,7 +123,7 @@ impl PointSender {
         Ok(std::mem::take(&mut self.findings))
     }
 
-    fn set_target(&mut self, database: &str, policy: &str) -> Result<(), ConnectionError> {
+    pub fn set_target(&mut self, database: &str, policy: &str) -> Result<(), ConnectionError> {
         let [database, policy] = [database, policy].map(encode_parameter);
         self.set_path(format!("/write?db={database}&rp={policy}&forward=false"))
     }

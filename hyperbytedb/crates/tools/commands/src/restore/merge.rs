@@ -161,6 +161,8 @@ fn merge_sources(
 ) -> Result<MergeOutcome, CommandError> {
     let mut outcome = MergeOutcome::new(command.merge_options.apply);
     outcome.unread_files = sources.iter().map(|source| source.skipped_files).sum();
+    let is_earlier_copy = command.merge_options.is_earlier_copy;
+    outcome.is_earlier_copy = is_earlier_copy;
 
     let mut sender = MergeSender::new(&command.connection, sources, selection)?;
     for database in databases {
@@ -169,8 +171,21 @@ fn merge_sources(
         outcome.statements.extend(target.statements);
         outcome.missing_queries.extend(target.missing_queries);
 
+        if is_earlier_copy {
+            outcome
+                .statements
+                .extend(node.lengthen(database, &target.name)?);
+        }
+
+        let mode = if is_earlier_copy && target.name == system_databases::DASHBOARDS {
+            SendMode::Overwrite
+        } else {
+            SendMode::Merge {
+                applies: outcome.applies,
+            }
+        };
         let findings = sender
-            .send_database(sources, database, &target.name, outcome.applies)
+            .send_database(sources, database, &target.name, mode)
             .inspect_err(|_| warn_of_interruption(outcome.applies))?;
         for (policy, findings) in findings {
             if outcome.applies {
@@ -234,6 +249,12 @@ pub(crate) fn merge_table(
     outcome.into_result().map(|()| added)
 }
 
+#[derive(Clone, Copy)]
+enum SendMode {
+    Merge { applies: bool },
+    Overwrite,
+}
+
 /// Sends the selected points of engines to the node, and shows the progress.
 struct MergeSender<'a> {
     points: PointSender,
@@ -263,12 +284,21 @@ impl<'a> MergeSender<'a> {
         sources: &[OpenSnapshot],
         database: &SelectedDatabase,
         name: &str,
-        applies: bool,
+        mode: SendMode,
     ) -> Result<BTreeMap<String, MergeFindings>, CommandError> {
         let mut findings = BTreeMap::new();
         for policy in &database.policies {
-            let path = merge_path(name, &policy.name, policy.duration_ns, applies);
-            self.points.set_path(path)?;
+            match mode {
+                SendMode::Merge { applies } => {
+                    self.points.set_path(merge_path(
+                        name,
+                        &policy.name,
+                        policy.duration_ns,
+                        applies,
+                    ))?;
+                }
+                SendMode::Overwrite => self.points.set_target(name, &policy.name)?,
+            }
 
             for OpenSnapshot { engine, .. } in sources {
                 let tables =

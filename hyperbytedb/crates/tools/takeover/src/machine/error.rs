@@ -94,6 +94,8 @@ pub(super) enum MachineError {
         .0.display()
     )]
     UnreachablePlace(PathBuf),
+    #[error("there is no directory {}: mount its disk or create it, and repeat the command", .0.display())]
+    MissingParent(PathBuf),
     #[error("{} is a link, or has other files: give --into a new directory", .0.display())]
     OccupiedPlace(PathBuf),
     #[error(transparent)]

@@ -49,7 +49,7 @@ pub(super) struct Journal {
     /// InfluxDB's configuration file.
     #[serde(default)]
     pub settings_file: Option<PathBuf>,
-    /// Whether that file has asked for credentials, at the takeover or since.
+    /// Whether that file or its variables have asked for credentials, at the takeover or since.
     #[serde(default)]
     pub file_requires_credentials: bool,
     /// Seconds since 1970.
@@ -81,9 +81,9 @@ impl Journal {
                 .iter()
                 .map(|copy| copy.to.clone())
                 .collect(),
-            file_requires_credentials: settings_file
-                .as_deref()
-                .is_some_and(old_settings::requires_credentials),
+            file_requires_credentials: old_settings::any_requires_credentials(
+                settings_file.as_deref(),
+            ),
             settings_file,
             started_at: Utc::now().timestamp(),
         })

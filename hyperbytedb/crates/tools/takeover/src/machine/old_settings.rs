@@ -19,6 +19,8 @@ use super::{MARKER, NODE_FILE};
 
 /// The file of InfluxDB's packages, for a journal that names none.
 const USUAL_FILE: &str = "/etc/influxdb/influxdb.conf";
+/// The service of those packages takes its variables from here.
+const VARIABLES_FILE: &str = "/etc/default/influxdb";
 
 /// The text of the unit that runs [`check`].
 pub(super) fn unit_text() -> Result<String, MachineError> {
@@ -32,21 +34,49 @@ pub(super) fn unit_text() -> Result<String, MachineError> {
     ))
 }
 
+/// Returns true if InfluxDB's configuration file or its variables turn authentication on.
+pub(super) fn any_requires_credentials(settings_file: Option<&Path>) -> bool {
+    settings_file
+        .into_iter()
+        .chain([Path::new(VARIABLES_FILE)])
+        .any(requires_credentials)
+}
+
 /// Returns false for a file that InfluxDB could not have read either.
-pub(super) fn requires_credentials(file: &Path) -> bool {
-    influxdb_conf::read_text(file)
-        .ok()
-        .and_then(|text| text.parse().ok())
-        .is_some_and(|conf| influxdb_conf::requires_credentials(&conf))
+fn requires_credentials(file: &Path) -> bool {
+    let Ok(text) = influxdb_conf::read_text(file) else {
+        return false;
+    };
+    if file != Path::new(VARIABLES_FILE) {
+        return text
+            .parse()
+            .is_ok_and(|conf| influxdb_conf::requires_credentials(&conf));
+    }
+
+    let mut values = text
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("INFLUXDB_HTTP_AUTH_ENABLED="));
+    values.next_back().is_some_and(|value| {
+        matches!(
+            value.trim_matches(['"', '\'']).to_lowercase().as_str(),
+            "true" | "t" | "1"
+        )
+    })
 }
 
 /// Says where the settings are now if InfluxDB's have changed, and follows them if they newly require credentials.
 pub(super) fn check(mut journal: Journal) -> Result<(), MachineError> {
-    let file = journal
+    let settings_file = journal
         .settings_file
         .clone()
         .unwrap_or_else(|| USUAL_FILE.into());
-    if !fs::metadata(&file).is_ok_and(|file| file.ctime() >= journal.start_time().timestamp()) {
+    [&settings_file, Path::new(VARIABLES_FILE)]
+        .into_iter()
+        .try_for_each(|file| check_file(file, &mut journal))
+}
+
+fn check_file(file: &Path, journal: &mut Journal) -> Result<(), MachineError> {
+    if !fs::metadata(file).is_ok_and(|file| file.ctime() >= journal.start_time().timestamp()) {
         return Ok(());
     }
 
@@ -55,7 +85,7 @@ pub(super) fn check(mut journal: Journal) -> Result<(), MachineError> {
              `sudo systemctl restart hyperbytedb` applies them",
         file.display()
     ));
-    if journal.is_v2 || journal.file_requires_credentials || !requires_credentials(&file) {
+    if journal.is_v2 || journal.file_requires_credentials || !requires_credentials(file) {
         return Ok(());
     }
 

@@ -89,7 +89,11 @@ fn resolve(path: &Path) -> PathBuf {
 
 /// The directory is given to the node's user, so it must have nothing of anybody else's.
 fn check_new_root(root: &Path, account: Account) -> Result<(), MachineError> {
-    if !node_settings::may_enter(account, root.parent().unwrap_or(root))? {
+    let parent = root.parent().unwrap_or(root);
+    if !parent.is_dir() {
+        return Err(MachineError::MissingParent(parent.into()));
+    }
+    if !node_settings::may_enter(account, parent)? {
         return Err(MachineError::UnreachablePlace(root.into()));
     }
 

@@ -64,6 +64,10 @@ pub struct MergeOptions {
     /// With `--merge` from a data directory: read only its `.kept` and `.untrusted` files. Its node may be running
     #[arg(long, requires = "merge", conflicts_with_all = ["manifest", "wal_dir", "meta_dir"])]
     pub set_aside: bool,
+    /// Set if the source is a takeover's first copy, and the node has just been filled from the same InfluxDB. The source's
+    /// dashboards and its longer durations then apply.
+    #[arg(skip)]
+    pub is_earlier_copy: bool,
 }
 
 fn parse_tag(text: &str) -> Result<(String, String), &'static str> {
@@ -81,10 +85,10 @@ fn parse_time(text: &str) -> Result<i64, &'static str> {
 }
 
 impl MergeOptions {
-    /// The options of a merge that has only `--apply`.
-    pub fn applying_all() -> Self {
+    pub fn for_earlier_copy() -> Self {
         Self {
             apply: true,
+            is_earlier_copy: true,
             ..Self::default()
         }
     }

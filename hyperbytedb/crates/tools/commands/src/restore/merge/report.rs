@@ -15,6 +15,8 @@ const MAX_LISTED_FIELDS: usize = 10;
 pub(super) struct MergeOutcome {
     /// False if the merge has only looked.
     pub applies: bool,
+    /// See [`MergeOptions::is_earlier_copy`](super::MergeOptions).
+    pub is_earlier_copy: bool,
     /// By the node's database and policy.
     findings: BTreeMap<(String, String), MergeFindings>,
     /// The statements that create the databases and policies which the node lacked.
@@ -125,7 +127,7 @@ impl MergeOutcome {
     fn warn_of_what_stays_out(&self) {
         for ((database, policy), findings) in &self.findings {
             let name = format!("{}.{}", quote_ident(database), quote_ident(policy));
-            if findings.different > 0 {
+            if findings.different > 0 && !self.is_earlier_copy {
                 warn(&format!(
                     "{name}: the node keeps its own value in place of {} of the source. To look at those, merge into a \
                      new database, with --db and --as NEW_NAME. To take them, see \"Values that differ\" in docs/reference/backup.md",
@@ -157,6 +159,16 @@ impl MergeOutcome {
         if self.rejected_points > 0 {
             let points = format_count(self.rejected_points, "point");
             remarks.push(format!("the node has refused {points}"));
+        }
+        for ((database, policy), findings) in &self.findings {
+            if self.is_earlier_copy && findings.different > 0 {
+                remarks.push(format!(
+                    "{}.{} has InfluxDB's value in place of {} of the earlier copy",
+                    quote_ident(database),
+                    quote_ident(policy),
+                    format_count(findings.different, "different value")
+                ));
+            }
         }
         let missing = self.total(MergeFindings::missing);
         if !self.applies && missing == 0 && self.has_found_anything() {

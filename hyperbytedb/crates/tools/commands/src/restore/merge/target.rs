@@ -7,6 +7,7 @@ use client::rows::query_rows;
 use export_formats::create_statements;
 use hyper::{Method, StatusCode};
 use import::STATEMENT_TIMEOUT;
+use influxql::{format_duration, parse_duration, quote_ident};
 use storage::merging::MergeReport;
 use storage::{Database, Policy};
 
@@ -114,6 +115,42 @@ impl TargetNode {
             name,
             statements,
         })
+    }
+
+    /// Gives the node's policies the source's durations where those are longer, and returns the statements.
+    pub fn lengthen(
+        &mut self,
+        database: &SelectedDatabase,
+        name: &str,
+    ) -> Result<Vec<String>, CommandError> {
+        let name = quote_ident(name);
+        let mut statements = Vec::new();
+        for row in query_rows(
+            &mut self.session,
+            &format!("SHOW RETENTION POLICIES ON {name}"),
+        )? {
+            // A duration of 0 keeps points forever.
+            let present_ns = parse_duration(row.text("duration"))?;
+            let is_longer = |policy: &&Policy| {
+                present_ns != 0 && !(1..=present_ns).contains(&policy.duration_ns)
+            };
+            let namesake = database
+                .policies
+                .iter()
+                .find(|policy| policy.name == row.text("name"));
+            let Some(policy) = namesake.filter(is_longer) else {
+                continue;
+            };
+
+            let statement = format!(
+                "ALTER RETENTION POLICY {} ON {name} DURATION {}",
+                quote_ident(&policy.name),
+                format_duration(policy.duration_ns)
+            );
+            import::execute(&mut self.session, &statement)?;
+            statements.push(statement);
+        }
+        Ok(statements)
     }
 
     fn create(&mut self, missing: &Database, statements: &[String]) -> Result<(), CommandError> {
