@@ -313,7 +313,7 @@ fn handover_that_waits_for_an_answer_ends_when_another_node_leads() {
 /// In this run, the first candidate is defeated, and the old leader wins shortly before its next attempt is due.
 #[test]
 fn leader_that_has_just_won_again_asks_no_candidate_before_it_can_vote() {
-    let run = run_logged("single_handover_run", 110);
+    let run = run_logged("single_handover_run", 152);
 
     run.assert_logged(&["waiting for the lease of this node's own election"]);
 }
