@@ -2,7 +2,7 @@ import { deepEqual, equal, match } from 'node:assert/strict'
 import { test } from 'node:test'
 import { parseAdvice } from '../src/import/advice'
 import { chartParameters, summarize } from '../src/import/outcome'
-import { measurementName, timestampWarning, utcTime } from '../src/import/point'
+import { measurementName, utcTime } from '../src/import/point'
 import { importParameters, NO_SETTINGS, type Settings, withOption, withRole, withRoles } from '../src/import/settings'
 import type { Report, Role, Table } from '../src/server/import'
 import { randomSource } from './random.mjs'
@@ -16,6 +16,9 @@ function table(roles: Record<string, Role>, row: string[] = []): Table {
     has_other_tables: false,
     measurement: 'm',
     timezone: 'UTC',
+    lacks_zone: false,
+    sheets: [],
+    undecided: [],
     suggested: {},
   }
 }
@@ -78,10 +81,14 @@ test('the fixes in a message become settings', () => {
   deepEqual(options('use --decimal . or --decimal , to name it'), [{ decimal: '.' }, { decimal: ',' }])
   deepEqual(options('with --precision us or --precision ns'), [{ precision: 'u' }, { precision: 'ns' }])
   deepEqual(options('skip them with --skip-rows 3'), [{ skip_rows: '3' }])
-  deepEqual([...(fixes("use --time 'a\\,b,c' to")[0]?.roles.keys() ?? [])], ['a,b', 'c'])
+  deepEqual(options("use --time 'a\\,b,c' --time-format '%Y %H' to"), [{ time: 'a\\,b,c', time_format: '%Y %H' }])
+  deepEqual(options('use --precision u or --precision ns'), [{ precision: 'u' }, { precision: 'ns' }])
   deepEqual([...(fixes("use --fields 'Start,End'")[0]?.roles.keys() ?? [])], ['Start', 'End'])
   deepEqual(options('use --strip-units. Drop the field'), [{ strip_units: 'true' }])
-  deepEqual(options("with --sheet 'May' or --sheet 'June 2026'"), [{ sheet: 'May' }, { sheet: 'June 2026' }])
+  deepEqual(options("with --sheet 'May' or --sheet 'June 2026'"), [
+    { sheet: 'May', measurement: '' },
+    { sheet: 'June 2026', measurement: '' },
+  ])
   deepEqual(options('--timezone Mars: use a name'), [])
 })
 
@@ -116,16 +123,4 @@ test('lines that overwrite each other are not counted as points', () => {
 test('the chart shows the imported field and times', () => {
   const first = { name: 'm', numeric_field: 'v', start_ms: -5000, end_ms: 1 }
   deepEqual(chartParameters({ ...LINES, first_measurement: first }), { measurement: 'm', field: 'v', range: '-5000-1' })
-})
-
-test('a timestamp in 1970 gets a warning with its likely unit', () => {
-  for (const [zeros, unit] of [
-    ['', 's'],
-    ['000', 'ms'],
-    ['000000', 'u'],
-  ]) {
-    const points = ['m v=1', `m v=1 1769860800${zeros}`]
-    deepEqual(fixes(timestampWarning(points) ?? '')[0]?.options, { precision: unit })
-    equal(timestampWarning(points, unit), undefined)
-  }
 })

@@ -116,7 +116,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("correction-protocol", &["points"]),
     ("file-store", &["s3"]),
     ("doctor", &["flux", "flux-syntax", "influxql", "re2-syntax", "system-databases"]),
-    ("file-formats", &["points", "time-zones"]),
+    ("file-formats", &["export-protocol", "points", "time-zones"]),
     ("listener-formats", &["points"]),
     ("storage", &["correction-protocol", "ownership", "points", "secured-marker", "system-databases"]),
     ("query", &["holt-winters", "influxql", "points", "re2-syntax", "storage", "time-zones"]),

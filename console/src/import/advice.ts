@@ -1,7 +1,7 @@
 /** The node's messages name command-line options. This turns them into the labels and buttons of the page. */
 import type { FieldType, Role } from '../server/import'
 import { ADVANCED_CSV_OPTIONS, MEASUREMENT, TIME_ZONE } from './options'
-import { type Settings, withOption, withRoles, withType } from './settings'
+import { type Settings, withOption, withRoles, withTime, withType } from './settings'
 
 /** A piece of a message: plain text, the name of a control, or a fix that a click applies. */
 export interface AdvicePart {
@@ -23,7 +23,7 @@ const COLUMN_CONTROLS = new Map([
 /** Cells and names are in double quotes. They are matched so that an option inside of them stays text. */
 const QUOTED = /"(?:\\.|[^"\\])*"/
 const SHELL_WORD = /'[^']*'(?:\\''[^']*')*/
-const BARE_VALUE = /[.,](?= (?:or|to) )|windows-1252|\d+$|[mun]?s(?= or |$)/
+const BARE_VALUE = /[.,](?= (?:or|to) )|windows-1252|\d+$|(?:[mun]?s|u)(?= or |$)/
 const TOKEN = new RegExp(`${QUOTED.source}|--([a-z-]+)(?: (${SHELL_WORD.source}|${BARE_VALUE.source}))?`, 'g')
 
 const unquote = (word: string): string => word.replace(/^'(.*)'$/s, '$1').replaceAll("'\\''", "'")
@@ -40,14 +40,16 @@ function proposal(name: string, label: string, value: string): AdvicePart {
   const item = unescapeItem(value)
   switch (name) {
     case 'tags':
-      if (!item) return { text: 'the role Field', isControl: true }
+      if (!item) return { text: 'No tags', apply: (settings) => withOption(settings, name, ',') }
       return { text: 'Role: Tag', apply: (settings) => withRoles(settings, [[item, 'tag']]) }
     case 'fields':
       return { text: 'Role: Field', apply: (settings) => withRoles(settings, rolesOf(value, 'field')) }
+    case 'ignore':
+      return { text: 'Role: Ignore', apply: (settings) => withRoles(settings, rolesOf(value, 'ignored')) }
     case 'time':
       return {
         text: `Time: ${splitList(value).join(' + ')}`,
-        apply: (settings) => withRoles(settings, rolesOf(value, 'time')),
+        apply: (settings) => withTime(settings, splitList(value)),
       }
     case 'types': {
       // A message gives all its columns the same type.
@@ -59,9 +61,10 @@ function proposal(name: string, label: string, value: string): AdvicePart {
       }
     }
     case 'missing':
+    case 'accept':
       return {
         text: `${label}: ${item}`,
-        apply: (settings) => withOption(settings, name, [settings.options.missing, value].filter(Boolean).join(',')),
+        apply: (settings) => withOption(settings, name, [settings.options[name], value].filter(Boolean).join(',')),
       }
     case 'precision':
       return proposeOption(name, label, value === 'us' ? 'u' : value)
@@ -88,7 +91,13 @@ export function parseAdvice(original: string): AdvicePart[] {
   for (const { 0: token, 1: option, 2: word, index } of message.matchAll(TOKEN)) {
     const part = option ? optionPart(option, word) : undefined
     if (!part) continue
-    parts.push({ text: message.slice(end, index) }, part)
+    const between = message.slice(end, index)
+    const { text, apply: applyEarlier } = parts.at(-1) ?? {}
+    const { apply } = part
+    // Options that follow each other are one answer.
+    if (between === ' ' && applyEarlier && apply)
+      parts.splice(-1, 1, { text: `${text}, ${part.text}`, apply: (settings) => apply(applyEarlier(settings)) })
+    else parts.push({ text: between }, part)
     end = index + token.length
   }
   return [...parts, { text: message.slice(end) }]

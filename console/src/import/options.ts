@@ -10,7 +10,7 @@ export interface ImportOption {
   choices?: Record<string, string>
 }
 
-const UNITS = { u: 'Microseconds', ms: 'Milliseconds', s: 'Seconds', m: 'Minutes', h: 'Hours' }
+const UNITS = { ns: 'Nanoseconds', u: 'Microseconds', ms: 'Milliseconds', s: 'Seconds', m: 'Minutes', h: 'Hours' }
 
 const FORMAT: ImportOption = { name: 'csv', label: 'Format', choices: { '': 'Detect', true: 'CSV' } }
 const ENCODING: ImportOption = { name: 'encoding', label: 'Encoding', placeholder: 'utf-8' }
@@ -20,7 +20,7 @@ export const TIME_ZONE: ImportOption = { name: 'timezone', label: 'Time zone' }
 export const PRECISION: ImportOption = {
   name: 'precision',
   label: 'Timestamp unit',
-  choices: { '': 'Nanoseconds', ...UNITS },
+  choices: { '': 'Not set', ...UNITS },
 }
 
 export const ADVANCED_LINE_OPTIONS: ImportOption[] = [FORMAT, ENCODING]
@@ -32,7 +32,7 @@ export const ADVANCED_CSV_OPTIONS: ImportOption[] = [
   { name: 'accounting', label: 'Accounting format', choices: { '': 'No', true: '(3.5) and 3.5- are negative' } },
   { name: 'strip_units', label: 'Strip units', choices: { '': 'No', true: '21.5 °C and $0.40 are numbers' } },
   { name: 'time_format', label: 'Time format', placeholder: 'Detect', examples: 'dmy, ms or %Y-%m' },
-  { ...PRECISION, choices: { '': 'Detect', ns: 'Nanoseconds', ...UNITS } },
+  { ...PRECISION, choices: { '': 'Detect', ...UNITS } },
   {
     name: 'ambiguous_time',
     label: 'Repeated hour (DST)',
@@ -42,6 +42,7 @@ export const ADVANCED_CSV_OPTIONS: ImportOption[] = [
   { name: 'skip_rows', label: 'Lines to skip', placeholder: '0' },
   { name: 'columns', label: 'Column names', placeholder: 'From the header', examples: 'time,city,value' },
   { name: 'sheet', label: 'Sheet of a workbook', placeholder: 'The one with data' },
+  { name: 'accept', label: 'Accept doubtful cells', examples: 'total,bill' },
   ENCODING,
   FORMAT,
 ]

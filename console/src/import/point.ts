@@ -15,12 +15,3 @@ export function utcTime(point: string, precision = 'ns'): string | undefined {
   if (Number.isNaN(time.getTime())) return 'a time that is out of range'
   return time.toISOString().replace(/T(.{8}).*/, ' $1 UTC')
 }
-
-/** A warning if a timestamp falls into 1970. Like the node's messages, it proposes a fix as an option. */
-export function timestampWarning(points: string[], precision = 'ns'): string | undefined {
-  const point = points.find((line) => utcTime(line, precision)?.startsWith('1970-'))
-  if (!point) return undefined
-  const unit = ['s', 'ms', 'u'].find((other) => /^(199|20\d)\d-/.test(utcTime(point, other) ?? ''))
-  const advice = unit ? `With --precision '${unit}' it is ${utcTime(point, unit)}.` : 'Check --precision.'
-  return `The timestamp ${point.split(' ').at(-1)} is read as a time in 1970. ${advice}`
-}

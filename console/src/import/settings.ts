@@ -2,7 +2,10 @@
 import type { FieldType, ImportParameters, Role, Table } from '../server/import'
 
 export interface Settings {
-  /** Parameters of the import route that do not refer to columns. An empty value is not sent. */
+  /**
+   * Parameters of the import route that do not refer to columns. An empty value is not sent.
+   * `time` and `tags` are there only after a click on the node's advice.
+   */
   options: ImportParameters
   /** Choices by column name. The other columns keep what the node detects or suggests. */
   roles: ReadonlyMap<string, Role>
@@ -12,7 +15,20 @@ export interface Settings {
 export const NO_SETTINGS: Settings = { options: {}, roles: new Map(), types: new Map() }
 
 export function withOption(settings: Settings, name: string, value: string): Settings {
-  return { ...settings, options: { ...settings.options, [name]: value } }
+  // Another sheet must not inherit the measurement, or it would replace the values of this one.
+  const forgotten = name === 'sheet' ? { measurement: '' } : undefined
+  return { ...settings, options: { ...settings.options, ...forgotten, [name]: value } }
+}
+
+/** Makes the node take exactly these columns for the time. */
+export function withTime(settings: Settings, columns: string[]): Settings {
+  const roles = [...settings.roles].filter(([name, role]) => role !== 'time' && !columns.includes(name))
+  return withOption({ ...settings, roles: new Map(roles) }, 'time', list(columns))
+}
+
+/** The settings for the next sheet of a workbook, whose columns may differ. */
+export function forSheet({ options: { timezone = '' } }: Settings, sheet: string): Settings {
+  return { ...NO_SETTINGS, options: { timezone, sheet } }
 }
 
 /** Sets the type of a field. Without `type`, the node infers it again. */
@@ -97,11 +113,13 @@ export function importParameters(detected: Table, settings: Settings): ImportPar
   }
   setList('columns', suggested.columns)
   if (suggested.skip_rows) parameters.skip_rows = String(suggested.skip_rows)
-  if (changedTo('time').length) setList('time', inTimeOrder(detected, having('time')))
-  // An empty list tells the node that text columns are fields.
-  if (suggested.tags || changedTo('tag').length) parameters.tags = list(changedTo('tag'))
+  const hasLostTime = columns.some(({ name, role }) => role === 'time' && roles.get(name) !== role)
+  if (changedTo('time').length || hasLostTime) setList('time', inTimeOrder(detected, having('time')))
   // The node asks about a field with the name of a stored tag, unless the user has chosen that role.
   const chosenFields = having('field').filter((name) => settings.roles.has(name))
+  // An empty list makes text columns fields, and lets rows replace each other. So it needs a choice, or an open question.
+  const isChosen = suggested.tags && (chosenFields.length || detected.undecided.length)
+  if (isChosen || changedTo('tag').length) parameters.tags = list(changedTo('tag'))
   setList('fields', chosenFields)
   setList('ignore', changedTo('ignored'))
   const [measurementColumn] = changedTo('measurement')

@@ -1,10 +1,10 @@
 import type { JSX } from 'preact'
 import { useEffect, useLayoutEffect, useRef } from 'preact/hooks'
 import { describeNewDatabase } from '../admin/schema-plans'
-import { useDraft } from '../drafts'
+import { draftOf, useDraft } from '../drafts'
 import { describeDestination, isSameDestination } from '../import/destination'
 import type { Preview } from '../import/preview'
-import { NO_SETTINGS, type Settings } from '../import/settings'
+import { forSheet, NO_SETTINGS, type Settings } from '../import/settings'
 import { askFirst } from '../parts/change'
 import { ImportPreview } from '../parts/import'
 import { type Attempt, ImportOutcome } from '../parts/import-report'
@@ -91,11 +91,17 @@ interface ImporterProps {
   onCreated(database: string): void
 }
 
+const isRunning = ({ report, error }: Attempt): boolean => !report && !error
+
+/** Points without a timestamp would be stored twice, so the same ones are written again only after a change. */
+const blocksWrite = (attempt: Attempt | undefined, source: Source): boolean =>
+  attempt !== undefined && (isRunning(attempt) || (attempt.sourceId === source.id && Boolean(attempt.report?.written)))
+
 function Importer({ destination, existing, onCreated }: ImporterProps): JSX.Element {
   const [source, setSource] = useDraft<Source | undefined>('write.source', undefined)
   const [settings, setSettings] = useDraft('write.settings', NO_SETTINGS)
   const [attempt, setAttempt] = useDraft<Attempt | undefined>('write.attempt', undefined)
-  const isWriting = attempt !== undefined && !attempt.report && !attempt.error
+  const isWriting = attempt !== undefined && isRunning(attempt)
   const outcome = useRef<HTMLDivElement>(null)
   useEffect(() => {
     if (attempt) outcome.current?.scrollIntoView({ block: 'nearest' })
@@ -114,11 +120,14 @@ function Importer({ destination, existing, onCreated }: ImporterProps): JSX.Elem
     forgetOutcome()
     setSettings(next)
   }
-  const write = async (from: Source, { parameters, report }: Preview, target: Destination): Promise<void> => {
+  const write = async (from: Source, { parameters, report, table }: Preview, target: Destination): Promise<void> => {
+    // The second click of a double click may come before the button is disabled.
+    if (blocksWrite(draftOf<Attempt>('write.attempt').value, from)) return
     const started = {
       ...target,
       sourceId: from.id,
       knownWarnings: report?.warnings ?? [],
+      sheets: table?.sheets ?? [],
     }
     setAttempt(started)
     try {
@@ -142,14 +151,22 @@ function Importer({ destination, existing, onCreated }: ImporterProps): JSX.Elem
               destination={destination}
               existing={existing}
               onCreated={onCreated}
-              onWrite={preview && !isWriting ? (target) => write(source, preview, target) : undefined}
+              onWrite={
+                preview && !blocksWrite(attempt, source) ? (target) => write(source, preview, target) : undefined
+              }
             />
           )}
         />
       )}
       {!source && !destination && <p class="note below">After the preview, you name the new database.</p>}
       <div ref={outcome}>
-        {attempt && <ImportOutcome attempt={attempt} isOfEarlierSource={attempt.sourceId !== source?.id} />}
+        {attempt && (
+          <ImportOutcome
+            attempt={attempt}
+            isOfEarlierSource={attempt.sourceId !== source?.id}
+            onSheet={(sheet) => changeSettings(forSheet(settings, sheet))}
+          />
+        )}
       </div>
     </>
   )

@@ -70,7 +70,11 @@ export function MainOptions({ table, ...props }: Props & { table: Table | undefi
       {!hasMeasurementColumn && (
         <OptionControl {...props} option={{ ...MEASUREMENT, placeholder: table.measurement }} />
       )}
-      <OptionControl {...props} option={{ ...TIME_ZONE, placeholder: table.timezone }} list="import-zones" />
+      <OptionControl
+        {...props}
+        option={{ ...TIME_ZONE, placeholder: table.lacks_zone ? 'Choose one' : table.timezone }}
+        list="import-zones"
+      />
       <datalist id="import-zones">
         {[...new Set(['UTC', ...Intl.supportedValuesOf('timeZone')])].map((zone) => (
           <option key={zone} value={zone} />

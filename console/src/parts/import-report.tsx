@@ -12,6 +12,8 @@ export interface Attempt extends Destination {
   sourceId: number
   /** The warnings that the preview has already shown. */
   knownWarnings: string[]
+  /** The sheet that is written, followed by the other ones of its workbook. */
+  sheets: string[]
   report?: Report
   error?: Error
 }
@@ -20,10 +22,12 @@ interface OutcomeProps {
   attempt: Attempt
   /** True if the user chose another file or changed the text while the write was running. */
   isOfEarlierSource: boolean
+  onSheet(sheet: string): void
 }
 
-export function ImportOutcome({ attempt, isOfEarlierSource }: OutcomeProps): JSX.Element {
+export function ImportOutcome({ attempt, isOfEarlierSource, onSheet }: OutcomeProps): JSX.Element {
   const { db, rp, knownWarnings, report, error } = attempt
+  const [sheet, nextSheet] = attempt.sheets
   const access = useAccess()
   const destination = describeDestination(attempt)
   if (error)
@@ -41,11 +45,17 @@ export function ImportOutcome({ attempt, isOfEarlierSource }: OutcomeProps): JSX
     <div role={level === 'good' ? 'status' : 'alert'}>
       <p class={`verdict ${level}`}>
         {isOfEarlierSource && 'The previous write: '}
+        {sheet && `Sheet ${sheet}: `}
         {text} Destination: {destination}.{' '}
         {report.written > 0 && access.canRead(db) && (
           <a href={link('query', { db, rp, ...chartParameters(report) })}>Show chart</a>
         )}
       </p>
+      {nextSheet && !isOfEarlierSource && (
+        <button type="button" onClick={() => onSheet(nextSheet)}>
+          Go on with the sheet {nextSheet}
+        </button>
+      )}
       {Boolean(report.overlap?.conflicts) && (
         <p class="verdict import-warning">
           Lines with the same measurement, tags and timestamp are one point, and the last value of a field wins. Lines

@@ -86,8 +86,10 @@ export function ImportTable(props: Props): JSX.Element {
         </p>
       )}
       <p class="note">
-        The first rows. Delimiter: {DELIMITERS[table.delimiter] ?? table.delimiter}. Tags identify a series; fields hold
-        its values.
+        {table.sheets[0]
+          ? `The first rows of the sheet ${table.sheets[0]}.`
+          : `The first rows. Delimiter: ${DELIMITERS[table.delimiter] ?? table.delimiter}.`}{' '}
+        Tags identify a series; fields hold its values.
         {!table.has_header && ' The file has no header: set Column names under Advanced options.'}
         {table.has_other_tables && ' More tables with other columns follow. They are imported too.'}
       </p>

@@ -1,7 +1,8 @@
-import type { JSX } from 'preact'
+import { Fragment, type JSX } from 'preact'
 import { useRef } from 'preact/hooks'
-import { measurementName, timestampWarning, utcTime } from '../import/point'
+import { measurementName, utcTime } from '../import/point'
 import { loadPreview, type Preview } from '../import/preview'
+import type { Question } from '../import/questions'
 import type { Settings } from '../import/settings'
 import { typingRests, useLast, useLoaded } from '../loaded'
 import type { Destination, Source, Table } from '../server/import'
@@ -21,7 +22,7 @@ interface Props extends SettingsProps {
   source: Source
   /** Undefined for a new database. */
   destination: Destination | undefined
-  /** Renders what follows the preview. `preview` is undefined unless it is current and has points to write. */
+  /** Renders what follows the preview. `preview` is undefined unless it is current, has points to write and leaves no question open. */
   footer(preview: Preview | undefined): JSX.Element
 }
 
@@ -62,10 +63,11 @@ export function ImportPreview({ source, destination, footer, ...props }: Props):
           <Advice {...props} message={isIncomplete ? INCOMPLETE_POINT : problemText(preview.problem, table)} />
         </p>
       )}
+      {preview?.report && <Questions {...props} questions={preview.questions} />}
       {table && destination && !preview?.problem && <RoleClashes {...props} destination={destination} table={table} />}
       {preview && <FirstPoints {...props} preview={preview} />}
       <AdvancedOptions {...props} isCsv={isCsv} />
-      {footer(!isLoading && preview?.report?.points.length ? preview : undefined)}
+      {footer(!isLoading && preview?.report?.points.length && !preview.questions.length ? preview : undefined)}
     </section>
   )
 }
@@ -80,17 +82,35 @@ function problemText(problem: string, table: Table | undefined): string {
   return capitalize(problem)
 }
 
+function Questions({ questions, settings, onChange }: SettingsProps & { questions: Question[] }): JSX.Element {
+  return (
+    <>
+      {questions.map(({ text, answers }) => (
+        <p key={text} class="problem advice" role="alert">
+          {text}
+          {answers.map(({ label, apply }) => (
+            <Fragment key={label}>
+              {' '}
+              <button type="button" onClick={() => onChange(apply(settings))}>
+                {label}
+              </button>
+            </Fragment>
+          ))}
+        </p>
+      ))}
+    </>
+  )
+}
+
 function FirstPoints({ preview, ...props }: SettingsProps & { preview: Preview }): JSX.Element | null {
   const { report, table, parameters } = preview
   if (!report) return null
   const [first] = report.points
   // The node converts the times of a CSV file to nanoseconds.
   const time = first && utcTime(first, table ? 'ns' : parameters.precision)
-  const unitWarning = table ? undefined : timestampWarning(report.points, parameters.precision)
-  const warnings = unitWarning ? [unitWarning, ...report.warnings] : report.warnings
   return (
     <>
-      {warnings.map((warning) => (
+      {report.warnings.map((warning) => (
         <p key={warning} class="verdict advice import-warning">
           <Advice {...props} message={capitalize(warning)} />
         </p>
@@ -100,7 +120,7 @@ function FirstPoints({ preview, ...props }: SettingsProps & { preview: Preview }
         <>
           <p>
             The first point goes to <strong>{measurementName(first)}</strong> at {time ?? 'the time of writing'}.
-            {table && ` Times without a zone are read as ${table.timezone}.`}
+            {table && !table.lacks_zone && ` Times without a zone are read as ${table.timezone}.`}
           </p>
           <details open={!table}>
             <summary>First points as line protocol</summary>

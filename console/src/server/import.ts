@@ -28,6 +28,12 @@ export interface Table {
   measurement: string
   /** The zone of times that do not specify one. */
   timezone: string
+  /** True if that zone applies, and is UTC only because nothing names one. It is false beside an error. */
+  lacks_zone: boolean
+  /** The sheet of a workbook, followed by the other ones that have data. */
+  sheets: string[]
+  /** The columns that may be tags, although most rows differ without them. */
+  undecided: string[]
   /** Guesses from the first 1,000 rows, for options that the request does not set. The page chooses whether to send them. */
   suggested: { time?: string[]; tags?: string[]; columns?: string[]; skip_rows?: number }
 }

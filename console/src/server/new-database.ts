@@ -10,6 +10,8 @@ const RESERVED_PREFIX = '_'
 
 /** Creates a database as a bucket, because some clients of 2.x do not find what `CREATE DATABASE` creates. */
 export async function createDatabase(name: string, durationMs: number): Promise<void> {
+  // A bucket called `a/b` would be the policy `b` of the database `a`.
+  if (name.includes('/')) throw new Error('The name of a database cannot have a slash. Choose another name.')
   if ((await databases()).includes(name)) throw new Error(`The database ${name} already exists.`)
 
   if (name.startsWith(RESERVED_PREFIX)) {

@@ -34,14 +34,21 @@ export async function previewColumns(page) {
 export const choose = (page, label, value) => page.getByLabel(label, { exact: true }).selectOption(value)
 
 /** Runs a test on the Write page, with a database of its own. */
-export async function withWritePage(browser, node, db, test) {
+export async function withWritePage(browser, node, db, test, options) {
   await node.query(`CREATE DATABASE "${db}"`)
   try {
-    return await withConsole(browser, node, async (page) => {
-      await go(page, 'write', { db })
-      return test(page, () => page.getByRole('button', { name: `Write to ${db}` }).click())
-    })
+    return await withConsole(
+      browser,
+      node,
+      async (page) => {
+        await go(page, 'write', { db })
+        return test(page, () => page.getByRole('button', { name: `Write to ${db}` }).click())
+      },
+      options,
+    )
   } finally {
     await node.query(`DROP DATABASE "${db}"`)
   }
 }
+
+export const answer = (page, name) => page.getByRole('button', { name, exact: true }).click()

@@ -1,5 +1,6 @@
 //! Imports of exports, line protocol and CSV, as saved by other programs, Windows tools and spreadsheets.
 
+mod columnar;
 mod hidden_tags;
 mod pipes;
 mod surprises;

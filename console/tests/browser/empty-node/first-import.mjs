@@ -1,17 +1,17 @@
 // The first minute of a new user.
 import { equal, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
-import { dropFile } from '../importing.mjs'
+import { answer, dropFile } from '../importing.mjs'
 import { withConsole } from '../session.mjs'
 
-const MAX_CLICKS = 6
+const MAX_CLICKS = 7
 const DATABASE = 'my "first" db'
 const ROWS = Array.from({ length: 48 }, (_, row) => {
   const hour = String(row >> 1).padStart(2, '0')
   return `2020-01-31 ${hour}:00,${row % 2 ? 'Oslo' : 'Bergen'},${(row % 7) + 0.5}`
 })
 
-export async function a_dropped_file_becomes_a_chart_in_six_clicks(browser, node) {
+export async function a_dropped_file_becomes_a_chart_in_seven_clicks(browser, node) {
   const test = async (page) => {
     await page.evaluate(() => {
       globalThis.clicks = 0
@@ -20,6 +20,7 @@ export async function a_dropped_file_becomes_a_chart_in_six_clicks(browser, node
     })
     await page.getByRole('link', { name: 'Import a CSV file' }).click()
     await dropFile(page, 'weather.csv', ['measured at,city,temperature', ...ROWS].join('\n'))
+    await answer(page, 'Time zone: UTC')
     await page.getByRole('textbox', { name: 'New database' }).click()
     await page.keyboard.type(DATABASE)
     await assertAccessible(page, 'write-empty-node')

@@ -16,7 +16,7 @@ const KINDS = [
   { value: ({ below }) => below(90) + 0.25, role: 'field', types: ['float', 'string'] },
   { value: ({ below }) => below(900), role: 'field', types: ['float', 'integer', 'string'] },
   { value: ({ pick }) => pick([true, false]), role: 'field', types: ['boolean', 'string'] },
-  { value: ({ pick }) => pick(WORDS), role: 'tag', types: ['string'] },
+  { value: ({ pick }) => pick(WORDS), role: 'field', types: ['string'], needsChoice: true },
 ]
 
 function randomFile(random) {
@@ -53,7 +53,7 @@ function randomFile(random) {
 const describe = ({ name, role, type }) => `${name}: ${role === 'field' ? `field ${type}` : role}`
 
 async function chooseAtRandom(page, { below, pick }, columns) {
-  for (const column of columns.filter(({ isFixed }) => !isFixed && below(3) > 0)) {
+  for (const column of columns.filter(({ isFixed, kind }) => !isFixed && (kind.needsChoice || below(3) > 0))) {
     column.role = pick(['tag', 'field', 'field', 'ignored'])
     await choose(page, `Role of ${column.name}`, column.role)
     if (column.role !== 'field') continue

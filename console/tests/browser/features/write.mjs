@@ -3,7 +3,7 @@ import { deepEqual, equal } from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
 import { assertAccessible } from '../accessibility.mjs'
 import { go } from '../browser.mjs'
-import { choose, dropFile, previewColumns, previewIsCurrent, withWritePage } from '../importing.mjs'
+import { answer, choose, dropFile, previewColumns, previewIsCurrent, withWritePage } from '../importing.mjs'
 import { DATABASE, HOSTILE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
 import { workbook } from '../workbook.mjs'
@@ -84,13 +84,13 @@ export const roles_and_types_are_detected_and_changed_by_a_click = (browser, nod
     deepEqual(await previewColumns(page), [
       'Datum: time',
       'Zeit: time',
-      `${HOSTILE}: tag`,
+      `${HOSTILE}: field string`,
       'a,"b": field float',
       'v: field float',
       'v_2: field boolean',
     ])
     equal(await page.getByLabel('Delimiter').isVisible(), false)
-    await page.getByText('Times without a zone are read as UTC').waitFor()
+    await answer(page, `${HOSTILE} is a tag`)
     await page.getByLabel('Time zone').fill('Europe/Berlin')
     await page.getByText('at 2026-01-31 12:00:00 UTC. Times without a zone are read as Europe/Berlin').waitFor()
     await choose(page, 'Type of v', 'integer')
@@ -116,7 +116,7 @@ export const column_with_the_name_of_a_stored_tag_needs_a_choice = (browser, nod
     await page.getByRole('status').getByText('2 points written.').waitFor()
 
     for (const [role, point] of Object.entries({ Tag: 'Tag,id=1 v=2', Field: 'Field id=1,v=2' })) {
-      await dropFile(page, `${role}.csv`, 'time,id,v\n2026-01-31 12:00,1,2\n')
+      await dropFile(page, `${role}.csv`, 'time,id,v\n2026-01-31 12:00Z,1,2\n')
       await page.getByRole('alert').getByText('hide the tag').waitFor()
       equal(await page.getByRole('button', { name: `Write to ${DB}` }).isDisabled(), true)
 
@@ -130,6 +130,8 @@ export const column_with_the_name_of_a_stored_tag_needs_a_choice = (browser, nod
 export const files_of_every_kind_get_a_preview = (browser, node) =>
   withWritePage(browser, node, DB, async (page) => {
     await dropFile(page, 'headerless.tsv', '1769860800\tOslo\t1.5\n')
+    await choose(page, 'Role of column_1', 'time')
+    await answer(page, 'column_2 is a tag')
     deepEqual(await previewColumns(page), ['column_1: time', 'column_2: tag', 'column_3: field float'])
     equal(await firstPoint(page), `headerless,column_2=Oslo column_3=1.5 ${NOON}`)
 
@@ -198,7 +200,9 @@ export const a_workbook_is_written_after_clicks_on_its_sheet_and_on_stripping_un
     await page.getByRole('button', { name: 'Sheet of a workbook: Readings' }).click()
     await page.getByRole('button', { name: 'Strip units' }).click()
     await page.getByRole('button', { name: 'Strip units' }).waitFor({ state: 'detached' })
-    equal(await firstPoint(page), `meter kwh=1.234,outside=21.5 ${NOON}`)
+    await answer(page, 'Measurement: Readings')
+    await answer(page, 'Time zone: UTC')
+    equal(await firstPoint(page), `Readings kwh=1.234,outside=21.5 ${NOON}`)
 
     await write()
     await page.getByText('1 point written.').waitFor()

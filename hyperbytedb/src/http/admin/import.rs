@@ -1,14 +1,16 @@
 //! `/api/v1/import`: imports a file uploaded by a browser, using the same code as `hyperbytedb import`.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use auth::Identity;
 use bytes::Bytes;
 use client::failure::FailureCode;
-use http_server::layers::Authorize;
+use http_server::layers::{Authorize, BodyReservation};
 use hyper::StatusCode;
-use import::{FileUpload, UPLOAD_OPTIONS, WriteResponse};
+use import::{
+    FileUpload, OpenUpload, StoredMeasurement, UPLOAD_OPTIONS, UploadTarget, WriteResponse,
+};
 use points::line_protocol::Precision;
 use serde_json::json;
 use services::write::{BodyFormat, WriteRequest, WriteService, check_current_name};
@@ -32,7 +34,7 @@ pub async fn handle(
     engine: &Arc<Engine>,
 ) -> Result<HttpResponse, HttpError> {
     if is_preview_without_database(&request.parameters, &request.identity) {
-        return preview(read_upload(request).await?, |_| HashSet::new()).await;
+        return preview(read_upload(request).await?, UploadTarget::default()).await;
     }
 
     let write::WriteHead {
@@ -52,14 +54,9 @@ pub async fn handle(
 
     let is_dry_run = request.parameters.flag("dry_run")?;
     let upload = read_upload(request).await?;
-    let find_tags = {
-        let engine = engine.clone();
-        let identity = request.identity.clone();
-        let target = target.clone();
-        move |measurement: &str| stored_tags(&engine, &identity, &target, measurement)
-    };
+    let schema = describe_target(engine, &request.identity, &target);
     if is_dry_run {
-        return preview(upload, find_tags).await;
+        return preview(upload, schema).await;
     }
 
     let template = WriteRequest {
@@ -79,7 +76,8 @@ pub async fn handle(
 
     let runtime = Handle::current();
     let task = tokio::task::spawn_blocking(move || {
-        upload.write(&find_tags, &mut |precision, is_own_export, lines| {
+        let (upload, _reservation) = upload;
+        upload.write(&schema, &mut |precision, is_own_export, lines| {
             let request = WriteRequest {
                 precision: Precision::parse(precision).unwrap_or(template.precision),
                 format: if is_own_export {
@@ -106,14 +104,17 @@ pub fn is_preview_without_database(parameters: &RequestParameters, identity: &Id
         && identity.is_admin()
 }
 
-async fn read_upload(request: &mut HttpRequest) -> Result<FileUpload, HttpError> {
+/// An upload, and the memory for what its workbook has expanded to.
+type ReservedUpload = (OpenUpload, Option<BodyReservation>);
+
+async fn read_upload(request: &mut HttpRequest) -> Result<ReservedUpload, HttpError> {
     check_parameter_names(&request.parameters)?;
     let file = request.decompressed_file().await?;
     let options = UPLOAD_OPTIONS.iter().filter_map(|name| {
         let value = request.parameters.get(&name.replace('-', "_"));
         Some(((*name).to_string(), value?.to_string()))
     });
-    Ok(FileUpload {
+    let upload = FileUpload {
         name: request
             .parameters
             .get("file_name")
@@ -121,16 +122,51 @@ async fn read_upload(request: &mut HttpRequest) -> Result<FileUpload, HttpError>
             .to_string(),
         content: file,
         options: options.collect(),
-    })
+    };
+
+    let memory = request.decoded_memory(0);
+    let limit = request.max_decompressed_bytes();
+    let task = tokio::task::spawn_blocking(move || upload.open(limit));
+    let upload = task.await.map_err(|_| HttpError::Internal)?;
+    let upload = upload.map_err(|error| HttpError::Body(error.to_string()))?;
+    let reservation = memory
+        .map(|memory| memory.reserve(upload.expanded_bytes()))
+        .transpose()?;
+    Ok((upload, reservation))
 }
 
-/// The node's [`import::TagLookup`].
-fn stored_tags(
+fn describe_target(
+    engine: &Arc<Engine>,
+    identity: &Identity,
+    target: &RequestTarget,
+) -> UploadTarget {
+    let duration_ns = engine.with_schema(|schema| {
+        let policy = &schema
+            .databases
+            .get(&target.database)?
+            .bucket(target.policy.as_deref())?
+            .policy;
+        let can_read = identity.can_use_policy(Action::Read, &target.database, Some(&policy.name));
+        Some(policy.duration_ns).filter(|duration_ns| can_read && *duration_ns > 0)
+    });
+
+    let cutoff_ns = duration_ns.map_or(i64::MIN, |duration_ns| {
+        engine.now_ns().saturating_sub(duration_ns)
+    });
+    let (engine, identity, target) = (engine.clone(), identity.clone(), target.clone());
+    UploadTarget {
+        cutoff_ns,
+        find_measurement: Box::new(move |name| find_measurement(&engine, &identity, &target, name)),
+    }
+}
+
+/// Returns nothing of a policy that the user may not read.
+fn find_measurement(
     engine: &Engine,
     identity: &Identity,
     target: &RequestTarget,
     measurement: &str,
-) -> HashSet<String> {
+) -> StoredMeasurement {
     let readable = engine.with_schema(|schema| {
         let identity = identity.refreshed(schema);
         let can_read =
@@ -143,23 +179,21 @@ fn stored_tags(
         can_read(policy).then(|| (policy.clone(), tables))
     });
     let Some((policy, tables)) = readable else {
-        return HashSet::new();
+        return StoredMeasurement::default();
     };
 
-    let mut tags: HashSet<String> = tables.iter().flat_map(|table| table.tag_keys()).collect();
-    if let Some(table) = tables.iter().find(|table| table.policy() == policy) {
-        for (field, _) in table.fields() {
-            tags.remove(&field);
-        }
-    }
-    tags
+    let in_policy = tables.iter().filter(|table| table.policy() == policy);
+    let fields: HashMap<_, _> = in_policy.flat_map(|table| table.fields()).collect();
+    let tags = tables.iter().flat_map(|table| table.tag_keys());
+    let tags: HashSet<String> = tags.filter(|tag| !fields.contains_key(tag)).collect();
+    StoredMeasurement { tags, fields }
 }
 
-async fn preview(
-    upload: FileUpload,
-    find_tags: impl Fn(&str) -> HashSet<String> + Send + 'static,
-) -> Result<HttpResponse, HttpError> {
-    let task = tokio::task::spawn_blocking(move || upload.preview(&find_tags));
+async fn preview(upload: ReservedUpload, target: UploadTarget) -> Result<HttpResponse, HttpError> {
+    let task = tokio::task::spawn_blocking(move || {
+        let (upload, _reservation) = upload;
+        upload.preview(&target)
+    });
     match task.await.map_err(|_| HttpError::Internal)? {
         Ok(preview) => Ok(json(StatusCode::OK, &json!(preview))),
         Err(failure) if failure.table.is_some() => {

@@ -657,7 +657,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         parameters: `measurement`, `measurement_column`, `tags`, `fields`, `ignore`, `time`, `time_format`, `timezone`, \
         `ambiguous_time`, `period_start=true`, \
         `columns`, `skip_rows`, `delimiter`, `decimal`, `accounting=true`, `strip_units=true`, `missing`, `types`, \
-        `sheet`, `encoding`, `precision` \
+        `sheet`, `accept`, `encoding`, `precision` \
         and `csv=true`. If `measurement` is not set, the measurement name is derived from the `file_name` parameter. \
         `dry_run=true` returns the first points and writes nothing; an admin may then omit `db`. Unknown parameters \
         are rejected.\n\n\

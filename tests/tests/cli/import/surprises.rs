@@ -7,24 +7,27 @@ use super::ImportFixture;
 const PRICES: &str = "Date,Symbol,Close\n2026-01-29,XYZ,$91.73\n2026-01-30,XYZ,$88.04\n";
 
 #[test]
-fn prices_that_become_text_are_named_and_the_advice_stores_numbers() {
-    const NOTE: &str =
+fn prices_that_would_become_text_are_refused_and_the_advice_stores_numbers() {
+    const QUESTION: &str =
         r#"column "Close": numbers with a sign or a unit, such as "$91.73" (line 2)"#;
     let fixture = ImportFixture::new();
     let path = fixture.write_file("m.csv", PRICES);
 
-    let url = "/api/v1/import?file_name=m.csv&tags=Symbol&dry_run=true";
-    let preview = fixture.client().send("POST", url, &[], PRICES).unwrap();
-    let warning = preview.json()["warnings"][0].clone();
-    assert!(warning.as_str().unwrap().starts_with(NOTE), "{warning}");
+    let url = "/api/v1/import?db=d&file_name=m.csv&tags=Symbol";
+    let error = fixture
+        .client()
+        .send("POST", url, &[], PRICES)
+        .unwrap()
+        .json()["error"]
+        .clone();
+    assert!(error.as_str().unwrap().contains(QUESTION), "{error}");
 
     for options in [&["--tags=Symbol", "--dry-run"][..], &["--tags=Symbol"]] {
         let output = fixture.import(&path, options);
-        assert_eq!(output.status, Some(0), "{output:?}");
-        assert!(output.stderr.contains(NOTE), "{output:?}");
+        assert_eq!(output.status, Some(1), "{output:?}");
+        assert!(output.stderr.contains(QUESTION), "{output:?}");
     }
 
-    fixture.rows("ALTER MEASUREMENT m DROP FIELD Close");
     let output = fixture.import(&path, &["--tags=Symbol", "--strip-units"]);
 
     assert_eq!(output.status, Some(0), "{output:?}");

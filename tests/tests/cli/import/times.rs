@@ -55,7 +55,39 @@ fn timestamp_that_lands_in_1970_gets_one_warning_with_the_likely_precision() {
 }
 
 #[test]
-fn csv_times_in_1970_or_decades_ahead_get_a_warning() {
+fn first_timestamp_in_1970_is_refused_without_a_precision_but_a_later_one_or_an_export_is_stored() {
+    const SECONDS: &str = "m v=1\nm v=2 1789948800\n";
+    let fixture = ImportFixture::new();
+    let path = fixture.write_file("lines", SECONDS);
+
+    for command in [&["import"][..], &["import", "--dry-run"], &["write"]] {
+        let output = fixture.run(&[command, &[&path, "--db", "d"]].concat());
+        assert_eq!(output.status, Some(1), "{output:?}");
+        assert!(
+            output.stderr.contains("--precision s or --precision ns"),
+            "{output:?}"
+        );
+    }
+    let upload = fixture
+        .client()
+        .send("POST", "/api/v1/import?db=d", &[], SECONDS);
+    assert_eq!(upload.unwrap().status, 400);
+    assert_eq!(fixture.rows("SELECT v FROM m").len(), 0);
+
+    for start in [
+        "m v=0 1789948800000000000\n",
+        "# INFLUXDB EXPORT: 1677 - 2262\n",
+    ] {
+        let output = fixture.import(
+            &fixture.write_file("lines", format!("{start}{SECONDS}")),
+            &[],
+        );
+        assert_eq!(output.status, Some(0), "{output:?}");
+    }
+}
+
+#[test]
+fn csv_times_in_1970_get_a_warning_and_a_given_format_settles_those_decades_ahead() {
     const TWO_UNITS: &str = "1735689600000000,1\n1735689598000,2";
     let fixture = ImportFixture::new();
     for (rows, options, warning) in [
@@ -66,19 +98,8 @@ fn csv_times_in_1970_or_decades_ahead_get_a_warning() {
         ),
         (TWO_UNITS, "--precision=us", Some("use --precision 'ms'")),
         ("7,1", "--time-format=us", None),
-        (
-            "73000.25,1",
-            "--csv",
-            Some("a spreadsheet's date, which lies in 2099"),
-        ),
         ("73000.25,1", "--time-format=days", None),
         ("45292.25,1", "--csv", None),
-        (
-            "3872793600.5,1",
-            "--csv",
-            Some(r#""3872793600.5" (line 2) is read as a Unix time, which lies in 2092"#),
-        ),
-        ("3872793600500,1", "--csv", Some("which lies in 2092")),
         ("3872793600.5,1", "--time-format=s", None),
         ("3872793600.5,1", "--precision=s", None),
         ("1735689600,1", "--csv", None),

@@ -24,10 +24,8 @@ fn dry_run_describes_the_table_even_if_the_file_is_rejected() {
     let table = &response["table"];
     assert_eq!(table["delimiter"], ";");
     assert_eq!(table["rows"], json!([["2026-01-31", "Oslo", "1,5"]]));
-    assert_eq!(
-        table["suggested"],
-        json!({"time": ["when"], "tags": ["city"]})
-    );
+    assert_eq!(table["suggested"], json!({"time": ["when"], "tags": []}));
+    assert_eq!(table["undecided"], json!(["city"]));
 
     let (status, response) = send("dry_run=true&time=when&ignore=city");
     assert_eq!(status, 200, "{response}");
@@ -37,6 +35,14 @@ fn dry_run_describes_the_table_even_if_the_file_is_rejected() {
         {"name": "v", "role": "field", "type": "float"},
     ]);
     assert_eq!(response["table"]["columns"], columns);
+
+    assert_eq!(response["table"]["lacks_zone"], true);
+
+    fixture.client().write("d", "m,city=Bergen v=1");
+    assert_eq!(
+        send("dry_run=true&db=d").1["table"]["suggested"]["tags"],
+        json!(["city"])
+    );
 
     // Only a dry run may omit the database.
     assert_eq!(send("time=when&ignore=city").0, 400);

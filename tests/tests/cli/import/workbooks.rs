@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{Cursor, Write};
 
+use process_tests::Sandbox;
 use serde_json::json;
 use zip::ZipWriter;
 use zip::write::SimpleFileOptions;
@@ -11,6 +12,11 @@ use super::{CommandOutput, ImportFixture};
 
 /// A workbook with the sheets `One` and `Two`, each with a reading at 2026-01-31 12:00, and an error.
 fn workbook() -> Vec<u8> {
+    workbook_with_rows("")
+}
+
+/// Each sheet also has `more_rows`.
+fn workbook_with_rows(more_rows: &str) -> Vec<u8> {
     let link = |id: &str, kind: &str, target: &str| {
         format!(r#"<Relationship Id="{id}" Type="x/relationships/{kind}" Target="{target}"/>"#)
     };
@@ -20,7 +26,9 @@ fn workbook() -> Vec<u8> {
             .concat();
         let row =
             format!(r#"<c s="0"><v>46053.5</v></c><c><v>{value}</v></c><c t="e"><v>#REF!</v></c>"#);
-        format!("<worksheet><sheetData><row>{header}</row><row>{row}</row></sheetData></worksheet>")
+        format!(
+            "<worksheet><sheetData><row>{header}</row><row>{row}</row>{more_rows}</sheetData></worksheet>"
+        )
     };
     let links = link("a", "worksheet", "a.xml") + &link("b", "worksheet", "b.xml");
     let sheets = r#"<sheets><sheet name="One" r:id="a"/><sheet name="Two" r:id="b"/></sheets>"#;
@@ -117,4 +125,38 @@ fn option_or_command_that_does_not_fit_the_kind_of_file_is_refused() {
         assert_eq!(output.status, Some(1), "{output:?}");
         assert!(output.stderr.contains(message), "{output:?}");
     }
+}
+
+#[test]
+fn upload_whose_sheet_expands_past_the_limit_for_bodies_is_refused_although_the_command_reads_it() {
+    let sandbox = Sandbox::new()
+        .with("server", "max_body_size_bytes", "1000000")
+        .with("server", "max_decompressed_body_size_bytes", "1048576");
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    let fixture = ImportFixture { sandbox, node };
+    let row = |day: u32| {
+        format!(
+            r#"<row><c s="0"><v>{day}</v></c><c/><c t="str"><v>{}</v></c></row>"#,
+            "x".repeat(30_000)
+        )
+    };
+    let book = workbook_with_rows(&(46_000..46_040).map(row).collect::<String>());
+
+    let url = "/api/v1/import?db=d&measurement=m&sheet=One&types=w=string";
+    let upload = fixture
+        .client()
+        .send("POST", url, &[], book.clone())
+        .unwrap();
+
+    assert!(
+        upload.text().contains("more than 1 MiB of text"),
+        "{}",
+        upload.text()
+    );
+    let output = fixture.import(
+        &fixture.write_file("m.xlsx", book),
+        &["--sheet=One", "--types=w=string"],
+    );
+    assert_eq!(output.status, Some(0), "{output:?}");
 }

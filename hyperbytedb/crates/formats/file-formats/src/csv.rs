@@ -35,6 +35,7 @@ mod suggest;
 mod survey;
 mod table;
 mod time;
+mod time_columns;
 mod units;
 mod value;
 
@@ -47,8 +48,8 @@ use ::points::FieldType;
 
 pub use batch_overwrites::{BatchDuplicates, BatchOverwrites};
 pub(crate) use dialect::CsvDialect;
-pub use error::{CsvError, ExampleCell, RowError};
-pub(crate) use error::{excerpt, shell_quote};
+pub use error::{CsvError, ExampleCell, RowError, shell_quote_item};
+pub(crate) use error::{excerpt, list_columns, shell_quote, types_option};
 pub(crate) use header::is_number_or_time;
 pub use number::DecimalMark;
 pub use overwrites::{OverwriteStats, RowConflicts};
@@ -58,7 +59,11 @@ pub use preview::{ColumnPreview, TablePreview};
 pub use series::format_series;
 pub use suggest::SuggestedOptions;
 pub use table::ColumnRole;
-pub(crate) use table::is_time_name;
+pub(crate) use table::{constant_tag, find_column, is_time_name};
+pub(crate) use time::{
+    DateOrder, EPOCH_FROM_1900, EPOCH_FROM_1904, ParsedTime, RepeatedHours, TimeError, TimeFormat,
+    TimeZoneSpec, parse_precision, zone_in_header,
+};
 pub use time::{TimeOccurrence, plausible_coarse_unit};
 
 /// A source of UTF-8 text. It is a trait object rather than a type parameter, because generic loops over its cells
@@ -76,6 +81,8 @@ pub(crate) const ERROR_CELL: &str = "#N/A";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SheetShape {
     pub(crate) columns: usize,
+    /// The serial number of 1970-01-01 in its workbook.
+    pub(crate) epoch: i64,
 }
 
 /// The options of an import. Unset options are inferred from the file if that is unambiguous.
@@ -95,8 +102,8 @@ pub struct CsvOptions {
     pub measurement_column: Option<String>,
     /// The columns that together hold the timestamp, such as a date and a time of day.
     pub time: Vec<String>,
-    /// `s`, `ms`, `us`, `ns`, `days`, `dmy`, `mdy`, `ymd`, or a pattern such as `%d.%m.%Y %H:%M` or
-    /// `dd.MM.yyyy HH:mm`.
+    /// `s`, `ms`, `us`, `ns`, `days`, `mjd`, `labview`, an order such as `dmy` or `dmy-past`, or a pattern such as
+    /// `%d.%m.%Y %H:%M` or `dd.MM.yyyy HH:mm`.
     pub time_format: Option<String>,
     /// The unit of times that are numbers: `ns`, `u`, `ms`, `s`, `m` or `h`.
     pub precision: Option<String>,
@@ -131,8 +138,23 @@ impl CsvOptions {
         self.missing.push(ERROR_CELL.to_string());
     }
 
+    /// The zone that the options name.
+    pub(crate) fn explicit_zone(&self) -> Result<Option<TimeZoneSpec>, CsvError> {
+        let find_zone = |name: &str| {
+            let advice = "use a name such as Europe/Berlin or UTC, or an offset such as -05:00";
+            TimeZoneSpec::from_name(name)
+                .ok_or_else(|| CsvError::invalid_option("timezone", name, advice))
+        };
+        self.zone.as_deref().map(find_zone).transpose()
+    }
+
+    /// The serial number of 1970-01-01 among a spreadsheet's dates.
+    pub(crate) fn epoch(&self) -> i64 {
+        self.sheet.map_or(EPOCH_FROM_1900, |sheet| sheet.epoch)
+    }
+
     /// The roles other than the time that the options assign, as `(option, column name, role)`.
-    fn assigned_roles(&self) -> impl Iterator<Item = (&'static str, &str, ColumnRole)> {
+    pub(crate) fn assigned_roles(&self) -> impl Iterator<Item = (&'static str, &str, ColumnRole)> {
         let tags = self.tags.as_deref().unwrap_or_default();
         let measurement = self.measurement_column.as_slice();
         [

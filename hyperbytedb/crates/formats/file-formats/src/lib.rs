@@ -1,9 +1,10 @@
 //! Reads points from files: converts text from any encoding to UTF-8, recognizes formats, converts workbooks to CSV, and
-//! CSV to points.
+//! CSV, Parquet and Arrow to points.
 //!
-//! This crate does not open its input, print, or use the network. It takes bytes and options, and returns line protocol
+//! This crate does not open its input, print, or use the network. It takes bytes and options, and returns points
 //! or typed errors. Its only other I/O is in temporary files.
 
+pub mod columnar;
 pub mod csv;
 pub mod encoding;
 pub mod pause;

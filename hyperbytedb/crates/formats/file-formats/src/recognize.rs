@@ -21,6 +21,8 @@ pub enum FileFormat {
     Csv,
     /// An Excel workbook, `.xlsx`.
     Workbook,
+    /// Parquet, or Arrow as a file or a stream.
+    Columnar,
     Unsupported(UnsupportedFormat),
 }
 
@@ -40,11 +42,6 @@ const CONVERT_ADVICE: &str = "convert it to CSV or line protocol first";
 /// The magic numbers of binary formats.
 const MAGIC_NUMBERS: &[(&[u8], &str, &str)] = &[
     (
-        b"PAR1",
-        "a Parquet file",
-        "convert it to CSV with DuckDB: COPY 'x.parquet' TO 'x.csv'",
-    ),
-    (
         b"\xd0\xcf\x11\xe0",
         "an old or encrypted Excel file",
         SAVE_AS_XLSX_ADVICE,
@@ -62,7 +59,6 @@ const MAGIC_NUMBERS: &[(&[u8], &str, &str)] = &[
     (b"Rar!", "a RAR archive", UNPACK_ADVICE),
     (b"SQLite format 3\0", "an SQLite database", CONVERT_ADVICE),
     (b"%PDF", "a PDF file", CONVERT_ADVICE),
-    (b"ARROW1", "an Arrow file", CONVERT_ADVICE),
     (b"Obj\x01", "an Avro file", CONVERT_ADVICE),
     (b"ORC", "an ORC file", CONVERT_ADVICE),
 ];
@@ -75,6 +71,9 @@ pub fn recognize(head: &[u8]) -> FileFormat {
     }
     if head.starts_with(ZIP_MAGIC) {
         return recognize_archive(head);
+    }
+    if crate::columnar::has_magic(head) {
+        return FileFormat::Columnar;
     }
     if let Some(format) = detect_binary_format(head) {
         return FileFormat::Unsupported(format);
@@ -239,11 +238,14 @@ mod tests {
             FileFormat::Unsupported(format) => format.name,
             FileFormat::Csv => "csv",
             FileFormat::Workbook => "workbook",
+            FileFormat::Columnar => "columnar",
             FileFormat::LineProtocol => "lines",
         };
         for (head, expected) in [
             (&b"cpu,host=a v=1 1\n"[..], "lines"),
             (b"", "lines"),
+            (b"PAR1\x15\x04", "columnar"),
+            (b"ARROW1\0\0", "columnar"),
             (b"# DDL\nCREATE DATABASE d\n", "lines"),
             (b"bad\ncpu v=1\n", "lines"),
             (b"# a comment\ntime,host=a v=1\n", "lines"),
@@ -264,7 +266,6 @@ mod tests {
             (b"{\"results\":[]}", "JSON"),
             (b"<!DOCTYPE html><html>", "a web page (HTML)"),
             (b"<?xml version=\"1.0\"?>", "XML"),
-            (b"PAR1\x15\x04", "a Parquet file"),
             (b"PK\x03\x04....xl/workbook.xml", "workbook"),
             (
                 b"PK\x03\x04....mimetypeapplication/vnd.oasis.opendocument.spreadsheet",

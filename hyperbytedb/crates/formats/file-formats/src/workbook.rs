@@ -5,9 +5,11 @@
 
 mod cell;
 mod clocks;
+mod doubts;
 mod formulas;
 mod limits;
 mod merged;
+mod midnights;
 mod package;
 mod sheet;
 
@@ -20,6 +22,7 @@ use std::sync::{Mutex, PoisonError};
 use calamine::{DataRef, Reader, SheetType, Xlsx, XlsxError};
 use thiserror::Error;
 
+pub use doubts::SheetDoubt;
 pub use limits::{Excess, WorkbookLimits};
 use merged::MergedCells;
 use package::CheckedPackage;
@@ -28,7 +31,6 @@ pub use sheet::ConvertedSheet;
 use crate::csv::{excerpt, shell_quote};
 
 const SHOWN_SHEETS: usize = 20;
-const RECALCULATE: &str = "open the workbook in a spreadsheet, recalculate it (Ctrl+Shift+F9 in LibreOffice), and save it";
 
 /// A process converts one workbook at a time, so that the limits of memory and of disk space hold for all uploads
 /// together.
@@ -54,10 +56,6 @@ pub enum WorkbookError {
     TemporaryFile(io::Error),
     #[error(transparent)]
     Read(io::Error),
-    #[error(
-        "the workbook's formulas have never been calculated, and all hold 0, such as that in {0}; {RECALCULATE}"
-    )]
-    Uncalculated(String),
     #[error("the workbook has no cells with values")]
     Empty,
     #[error("several sheets have data; choose one with {}", list_choices(.0))]
@@ -102,12 +100,12 @@ pub fn convert_sheet(
     let package = package::check(package::copy(source, limits)?, limits)?;
     let features = package.features;
     let mut workbook = Xlsx::new(package)?;
-    let name = choose_sheet(&mut workbook, sheet)?;
+    let (name, other_sheets) = choose_sheet(&mut workbook, sheet)?;
 
-    let formula_note = if features.has_formulas {
-        formulas::check(&mut workbook, &name, features.calculation)?
+    let formula_doubts = if features.has_formulas {
+        formulas::check(&mut workbook, &name)?
     } else {
-        None
+        Vec::new()
     };
     let ranges = if features.has_merged_cells {
         workbook.merge_cells_by_sheet_name(&name)?
@@ -115,15 +113,18 @@ pub fn convert_sheet(
         Vec::new()
     };
 
-    let sheet = sheet::write_csv(&mut workbook, &name, MergedCells::new(ranges), limits, csv)?;
-    Ok(ConvertedSheet {
-        formula_note,
-        ..sheet
-    })
+    let mut sheet = sheet::write_csv(&mut workbook, &name, MergedCells::new(ranges), limits, csv)?;
+    sheet.doubts.splice(..0, formula_doubts);
+    sheet.other_sheets = other_sheets;
+    Ok(sheet)
 }
 
-fn choose_sheet(workbook: &mut Workbook, wanted: Option<&str>) -> Result<String, WorkbookError> {
-    let sheets: Vec<String> = workbook
+/// Also returns the other sheets that have data, beginning with the next one.
+fn choose_sheet(
+    workbook: &mut Workbook,
+    wanted: Option<&str>,
+) -> Result<(String, Vec<String>), WorkbookError> {
+    let mut sheets: Vec<String> = workbook
         .sheets_metadata()
         .iter()
         .filter(|sheet| sheet.typ == SheetType::WorkSheet)
@@ -135,12 +136,16 @@ fn choose_sheet(workbook: &mut Workbook, wanted: Option<&str>) -> Result<String,
 
     if let Some(name) = wanted {
         // As in Excel, names differ in more than their case.
-        let is_wanted = |sheet: &&String| sheet.to_lowercase() == name.to_lowercase();
-        let found = sheets.iter().find(is_wanted).cloned();
-        return found.ok_or_else(|| WorkbookError::UnknownSheet {
-            name: name.to_string(),
-            sheets,
-        });
+        let is_wanted = |sheet: &String| sheet.to_lowercase() == name.to_lowercase();
+        let Some(index) = sheets.iter().position(is_wanted) else {
+            let name = name.to_string();
+            return Err(WorkbookError::UnknownSheet { name, sheets });
+        };
+        sheets.rotate_left(index);
+        let chosen = sheets.remove(0);
+        // A damaged sheet must not keep the user from the chosen one.
+        sheets.retain(|name| has_data(workbook, name).unwrap_or(true));
+        return Ok((chosen, sheets));
     }
 
     let mut with_data = Vec::new();
@@ -152,7 +157,7 @@ fn choose_sheet(workbook: &mut Workbook, wanted: Option<&str>) -> Result<String,
     if with_data.len() > 1 {
         return Err(WorkbookError::SeveralSheets(with_data));
     }
-    with_data.pop().ok_or(WorkbookError::Empty)
+    Ok((with_data.pop().ok_or(WorkbookError::Empty)?, Vec::new()))
 }
 
 fn has_data(workbook: &mut Workbook, sheet: &str) -> Result<bool, XlsxError> {

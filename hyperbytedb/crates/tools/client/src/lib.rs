@@ -8,6 +8,7 @@ pub mod influx_login;
 pub mod login;
 pub mod output;
 pub mod point_body;
+pub mod point_pipeline;
 pub mod progress;
 pub mod retry;
 pub mod rows;

@@ -208,7 +208,9 @@ fn print_points(
         line.clear();
         match input.records.next(&mut line) {
             Ok(Some((line_number, Record::Point))) => {
-                precision_check.observe(line_number, &line);
+                if let Some(warning) = precision_check.observe(line_number, &line)? {
+                    warn(&warning);
+                }
                 if is_terminal {
                     let text = String::from_utf8_lossy(&line);
                     output.write_all(escape_multiline(&text).as_bytes())?;

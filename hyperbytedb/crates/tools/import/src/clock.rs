@@ -2,7 +2,7 @@
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use client::output::warn;
+use client::output::CommandError;
 use file_formats::csv::plausible_coarse_unit;
 use points::calendar::DAY_NS;
 use points::{Batch, DecodeOptions, Precision};
@@ -62,10 +62,13 @@ impl ImportClock {
     }
 }
 
-/// Warns once about a timestamp that falls into 1970, but would be a plausible time in a coarser unit.
+/// Notices a timestamp that falls into 1970, but would be a plausible time in a coarser unit.
+///
+/// It refuses only the first timestamp, so that a file is read once, and one wrong clock stops no running pipe.
 pub struct PrecisionCheck {
     /// The timestamps from 0 up to this one fall into 1970. `None` if there is nothing (more) to check.
     end_of_1970: Option<i64>,
+    may_refuse: bool,
     /// How the command's `--precision` spells microseconds.
     microseconds: &'static str,
 }
@@ -81,28 +84,52 @@ impl PrecisionCheck {
         };
         Self {
             end_of_1970: precision.map(|precision| 365 * DAY_NS / precision.nanoseconds()),
+            may_refuse: input.is_precision_guessed,
             microseconds: if command.bucket.is_some() { "us" } else { "u" },
         }
     }
 
-    pub fn observe(&mut self, line_number: u64, line: &[u8]) {
+    /// Notes that points have been sent, after which a refusal would no longer come first.
+    pub fn only_warn(&mut self) {
+        self.may_refuse = false;
+    }
+
+    /// An export of InfluxDB has nanoseconds, whatever its points look like.
+    pub fn observe_comment(&mut self, text: &str) {
+        self.may_refuse &= !text.starts_with("INFLUXDB EXPORT");
+    }
+
+    /// Returns a warning for the first such timestamp, or fails if that is the first of all.
+    pub fn observe(
+        &mut self,
+        line_number: u64,
+        line: &[u8],
+    ) -> Result<Option<String>, CommandError> {
         let Some(end) = self.end_of_1970 else {
-            return;
+            return Ok(None);
         };
         let timestamp = line_timestamp(line.trim_ascii_end());
-        if (0..end).contains(&timestamp)
-            && let Some(unit) = plausible_coarse_unit(&timestamp.to_string())
-        {
-            let unit = if unit == "us" {
-                self.microseconds
-            } else {
-                unit
-            };
-            warn(&format!(
-                "line {line_number}: the timestamp {timestamp} is read as a time in 1970; if that is wrong, use \
-                 --precision {unit}"
-            ));
-            self.end_of_1970 = None;
+        let refuses = self.may_refuse;
+        self.may_refuse = refuses && lacks_time(line);
+
+        let unit = (0..end)
+            .contains(&timestamp)
+            .then(|| plausible_coarse_unit(&timestamp.to_string()));
+        let unit = match unit.flatten() {
+            None => return Ok(None),
+            Some("us") => self.microseconds,
+            Some(unit) => unit,
+        };
+        if refuses {
+            return Err(format!(
+                "line {line_number}: the timestamp {timestamp} would be a time in 1970; use --precision {unit} or --precision ns"
+            )
+            .into());
         }
+
+        self.end_of_1970 = None;
+        Ok(Some(format!(
+            "line {line_number}: the timestamp {timestamp} is read as a time in 1970; if that is wrong, use --precision {unit}"
+        )))
     }
 }

@@ -10,7 +10,7 @@ use points::FieldType;
 use super::lines::{Record, RecordSource};
 use super::progress::FilePosition;
 
-/// Options for CSV files and workbooks. Options that are not given are detected from the file where that is unambiguous.
+/// Options for CSV, workbooks, Parquet and Arrow. Options that are not given are detected from the file where that is unambiguous.
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 #[command(next_help_heading = "CSV")]
 pub struct CsvArguments {
@@ -20,6 +20,9 @@ pub struct CsvArguments {
     /// Sheet of a workbook to import (default: the only one with data)
     #[arg(long, value_name = "NAME", allow_hyphen_values = true)]
     pub(super) sheet: Option<String>,
+    /// Columns of a workbook to store as they are read, although the command has asked about their cells
+    #[arg(long, value_name = "COLUMNS")]
+    pub(super) accept: Vec<String>,
     /// Measurement to write to (default: the one named in the file, otherwise the file name)
     #[arg(long)]
     measurement: Option<String>,
@@ -40,8 +43,9 @@ pub struct CsvArguments {
     time: Vec<String>,
     /// Format of times.
     ///
-    /// `dmy`, `mdy` or `ymd` (order of day, month and year), `s`, `ms`, `us` or `ns` (since 1970), `days` (spreadsheet
-    /// serial dates), or a pattern such as `%d.%m.%Y %H:%M` or `dd.MM.yyyy HH:mm`.
+    /// `dmy`, `mdy` or `ymd` (order of day, month and year; with `-past`, no year of two digits lies in the future), `s`,
+    /// `ms`, `us` or `ns` (since 1970), `labview` (seconds since 1904), `days` (spreadsheet serial dates), `mjd` (modified
+    /// Julian dates), or a pattern such as `%d.%m.%Y %H:%M` or `dd.MM.yyyy HH:mm`.
     #[arg(long)]
     time_format: Option<String>,
     /// Time zone for timestamps that have none, such as `Europe/Berlin` or `-05:00` (default: UTC)
@@ -146,6 +150,28 @@ impl CsvArguments {
 
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// The options that only a text has, each with whether it is set.
+    pub fn text_options(&self) -> [(&'static str, bool); 9] {
+        [
+            ("--csv", self.csv),
+            ("--period-start", self.period_start),
+            ("--columns", !self.columns.is_empty()),
+            ("--skip-rows", self.skip_rows > 0),
+            ("--delimiter", self.delimiter.is_some()),
+            ("--decimal", self.decimal.is_some()),
+            ("--accounting", self.accounting),
+            ("--strip-units", self.strip_units),
+            ("--missing", !self.missing.is_empty()),
+        ]
+    }
+
+    pub fn accepted_columns(&self) -> Vec<String> {
+        self.accept
+            .iter()
+            .flat_map(|list| split_list(list))
+            .collect()
     }
 
     pub fn options(&self) -> CsvOptions {

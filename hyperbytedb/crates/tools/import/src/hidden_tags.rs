@@ -3,7 +3,7 @@
 //! InfluxQL prefers the field, so `WHERE id = '1'` would then miss all points that have the tag. The file alone cannot
 //! show the mistake, since a tag such as a sensor number looks like any other number.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,7 +13,7 @@ use client::output::{CommandError, warn};
 use client::retry::Repetition;
 use client::rows::ResultRow;
 use client::write::write_with_retry;
-use file_formats::{CsvError, CsvPlan};
+use file_formats::CsvError;
 use influxql::quote_ident;
 
 use super::ImportCommand;
@@ -21,18 +21,21 @@ use super::ImportCommand;
 const MEASUREMENTS_PER_REQUEST: usize = 100;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Returns the tag keys of a measurement, without those that are already fields in the policy of the import. The set
-/// is empty if the login may not read that policy.
-pub type TagLookup<'a> = dyn Fn(&str) -> HashSet<String> + 'a;
+/// For each measurement, the columns that become fields although the user has not declared them.
+pub type UndeclaredFields<'a> = BTreeMap<&'a str, Vec<&'a str>>;
 
-/// Fails if a field that the user has not declared would hide a tag.
-pub fn check(plan: &CsvPlan, find_tags: &TagLookup<'_>) -> Result<(), CsvError> {
-    for (measurement, fields) in plan.undeclared_fields() {
+/// Fails if such a field would hide a tag. `find_tags` returns the tag keys of a measurement, without those that are
+/// already fields in the policy of the import.
+pub fn check(
+    undeclared: &UndeclaredFields<'_>,
+    find_tags: &dyn Fn(&str) -> HashSet<String>,
+) -> Result<(), CsvError> {
+    for (measurement, fields) in undeclared {
         let tags = find_tags(measurement);
-        if let Some(field) = fields.into_iter().find(|field| tags.contains(*field)) {
+        if let Some(field) = fields.iter().find(|field| tags.contains(**field)) {
             return Err(CsvError::HiddenTag {
-                column: field.to_string(),
-                measurement: measurement.to_string(),
+                column: (*field).to_string(),
+                measurement: (*measurement).to_string(),
             });
         }
     }
@@ -41,7 +44,7 @@ pub fn check(plan: &CsvPlan, find_tags: &TagLookup<'_>) -> Result<(), CsvError> 
 
 /// Like [`check`], with the tags of the node to which a command connects.
 pub fn check_with_node(
-    plan: &CsvPlan,
+    undeclared: &UndeclaredFields<'_>,
     command: &ImportCommand,
     file_name: &str,
 ) -> Result<(), CommandError> {
@@ -53,7 +56,7 @@ pub fn check_with_node(
         return Ok(());
     };
 
-    let measurements: Vec<&str> = plan.undeclared_fields().into_keys().collect();
+    let measurements: Vec<&str> = undeclared.keys().copied().collect();
     let mut tags = fetch_tags(command, database, &measurements);
     if tags.is_err() && !command.dry_run {
         wait_for_node(command, database)?;
@@ -61,8 +64,10 @@ pub fn check_with_node(
     }
 
     match tags {
-        Ok(tags) => check(plan, &|name| tags.get(name).cloned().unwrap_or_default())
-            .map_err(|error| format!("{file_name}: {error}"))?,
+        Ok(tags) => check(undeclared, &|name| {
+            tags.get(name).cloned().unwrap_or_default()
+        })
+        .map_err(|error| format!("{file_name}: {error}"))?,
         // A dry run needs no node, and a node or a proxy that answers no queries may still take writes.
         Err(error) => warn(&format!(
             "cannot check whether a column would hide a tag: {error}"
@@ -85,7 +90,7 @@ fn wait_for_node(command: &ImportCommand, database: &str) -> Result<(), Connecti
     Ok(())
 }
 
-/// The result of a [`TagLookup`] for each measurement.
+/// What [`check`] needs to know of each measurement.
 fn fetch_tags(
     command: &ImportCommand,
     database: &str,
@@ -139,7 +144,7 @@ fn key_statements(measurements: &[&str], policy: Option<&str>) -> String {
 }
 
 /// Returns `None` if there is nothing that the login may read.
-fn query_if_allowed(
+pub fn query_if_allowed(
     session: &mut HttpSession,
     form: String,
 ) -> Result<Option<Vec<ResultRow>>, ConnectionError> {

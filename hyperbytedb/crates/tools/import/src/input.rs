@@ -19,6 +19,7 @@ use super::pipe::PipeReader;
 use super::signals;
 
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
+const ARROW_START: &[u8] = b"ARRO";
 /// The start of an archive, in which its first names show whether it is a workbook.
 const ARCHIVE_HEAD_BYTES: u64 = 64 << 10;
 const BUFFER_BYTES: usize = 1 << 20;
@@ -35,7 +36,8 @@ pub struct InputFile {
     copy: Option<File>,
     /// Set if `copy` is the CSV of a workbook's sheet.
     pub sheet: Option<ConvertedSheet>,
-    pub is_upload: bool,
+    /// For an upload, the size to which its body may expand.
+    pub upload_limit: Option<u64>,
 }
 
 /// The text of a file, with the reader positioned at its start.
@@ -70,7 +72,7 @@ impl InputFile {
             encoding,
             copy: None,
             sheet: None,
-            is_upload: false,
+            upload_limit: None,
         }
     }
 
@@ -106,6 +108,7 @@ impl InputFile {
     pub fn from_upload(
         name: &str,
         content: &[u8],
+        limit: u64,
         encoding: Option<&'static Encoding>,
     ) -> io::Result<Self> {
         let mut copy = tempfile::tempfile()?;
@@ -116,7 +119,7 @@ impl InputFile {
             encoding,
             copy: Some(copy),
             sheet: None,
-            is_upload: true,
+            upload_limit: Some(limit),
         })
     }
 
@@ -276,6 +279,17 @@ impl InputFile {
             head.extend(read_start(&mut source, ARCHIVE_HEAD_BYTES).map_err(with_name)?);
             let format = recognize(&head);
             return Ok(InputText::verbatim(format, Cursor::new(head).chain(source)));
+        }
+
+        // A pipe must not wait for more bytes than it takes to rule this out.
+        if head == ARROW_START {
+            head.extend(read_start(&mut source, 2).map_err(with_name)?);
+        }
+        if recognize(&head) == FileFormat::Columnar {
+            return Ok(InputText {
+                length: length.filter(|_| !is_gzip),
+                ..InputText::verbatim(FileFormat::Columnar, Cursor::new(head).chain(source))
+            });
         }
 
         let source = Cursor::new(head).chain(source);

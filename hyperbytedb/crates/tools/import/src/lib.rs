@@ -3,7 +3,9 @@
 mod advice;
 mod bucket;
 mod clock;
+mod columnar;
 mod csv;
+mod forecast;
 mod hidden_tags;
 mod input;
 mod joined;
@@ -38,7 +40,7 @@ use client::output::{CommandError, PartialFailure, format_count, print, report_o
 use crossbeam_channel::bounded;
 use encoding_rs::Encoding;
 use file_formats::csv::CsvCounts;
-use file_formats::{CsvOptions, CsvPlan, FileFormat, find_encoding};
+use file_formats::{CsvError, CsvOptions, CsvPlan, FileFormat, find_encoding};
 use points::line_protocol::EXPORT_MEDIA_TYPE;
 
 use bucket::BucketOptions;
@@ -56,22 +58,22 @@ use summary::CsvSummary;
 
 pub use bucket::{BucketWrite, InputFormat};
 pub use client::write::WriteResponse;
-pub use hidden_tags::TagLookup;
+pub use forecast::{StoredMeasurement, UploadTarget};
 pub use joined::{InputPart, SkippedLines};
 pub use statements::execute;
-pub use upload::{FileUpload, PreviewError, UPLOAD_OPTIONS, UploadResult};
+pub use upload::{FileUpload, OpenUpload, PreviewError, UPLOAD_OPTIONS, UploadResult};
 
 pub const STATEMENT_TIMEOUT: Duration = Duration::from_secs(120);
 /// The number of points that a dry run prints.
 const PREVIEW_POINTS: usize = 10;
 
-/// Import a file of line protocol, an InfluxDB export, CSV or an Excel workbook.
+/// Import a file of line protocol, an InfluxDB export, CSV, an Excel workbook, Parquet or Arrow.
 ///
 /// Statements after `# DDL` are run first. `# CONTEXT-DATABASE:` and `# CONTEXT-RETENTION-POLICY:` set where the lines
 /// after them are written. If a file has several values for the same point, the last one wins.
 #[derive(Debug, Clone, Args)]
 pub struct ImportCommand {
-    /// File to import, optionally compressed with gzip (`-` for standard input)
+    /// File to import, optionally compressed with gzip (`-` for standard input), or a directory of Parquet files
     #[arg(required_unless_present = "path")]
     file: Option<PathBuf>,
     /// File to import, for compatibility with `influx -import`
@@ -145,9 +147,9 @@ pub struct WriteCommand {
     /// Retention policy to write to (default: the database's default policy)
     #[arg(long, visible_alias = "rp")]
     retention_policy: Option<String>,
-    /// Unit of timestamps: ns, u, ms, s, m or h
-    #[arg(long, default_value = "ns")]
-    precision: String,
+    /// Unit of timestamps: ns, u, ms, s, m or h (default: ns)
+    #[arg(long)]
+    precision: Option<String>,
     /// File to write rejected lines to, with the reasons
     #[arg(long)]
     rejected: Option<PathBuf>,
@@ -162,7 +164,7 @@ impl From<WriteCommand> for ImportCommand {
     fn from(command: WriteCommand) -> Self {
         Self {
             file: Some(command.file),
-            precision: Some(command.precision),
+            precision: command.precision,
             retention_policy: command.retention_policy,
             database: Some(command.database),
             workers: 2,
@@ -216,6 +218,8 @@ struct DetectedInput<'a> {
     is_stream: bool,
     /// The timestamp precision.
     precision: &'a str,
+    /// True if nobody has chosen it, and the command need not behave like one of InfluxDB's.
+    is_precision_guessed: bool,
     /// True for an export of HyperbyteDB.
     is_own_export: bool,
     /// Notes on the columns for the user.
@@ -270,12 +274,16 @@ impl ImportCommand {
             self.connection.announce_redirection();
         }
 
+        if self.directives == DirectiveMode::Apply && columnar::is_directory_of_files(self.path()) {
+            return columnar::import_directory(self);
+        }
+
         let mut input = InputFile::new(self.path(), self.encoding);
         let name = input.name();
         self.read(&mut input, &mut |mut detected| {
             detected.notes.iter().for_each(|note| warn(note));
             if let Some(plan) = detected.plan {
-                hidden_tags::check_with_node(plan, self, &name)?;
+                hidden_tags::check_with_node(&plan.undeclared_fields(), self, &name)?;
             }
 
             let import = Self {
@@ -311,6 +319,14 @@ impl ImportCommand {
         let has_pipe = input.has_pipe();
         let early_notice = (has_pipe && !self.csv.is_empty()).then(WaitNotice::start);
         let mut text = workbook::open_text(self, input)?;
+        let is_command = self.directives == DirectiveMode::Apply
+            && self.bucket.is_none()
+            && input.upload_limit.is_none();
+        if text.format == FileFormat::Columnar && is_command {
+            drop(early_notice);
+            return columnar::import_file(self, input, text);
+        }
+
         let is_plain = self.directives == DirectiveMode::ApplyPlain;
         if is_plain && starts_with_statement(text.reader.fill_buf()?)
             || !self.is_csv(input, &text)?
@@ -322,6 +338,9 @@ impl ImportCommand {
                 length: text.length,
                 is_stream: input.is_stream(),
                 precision: self.precision(),
+                is_precision_guessed: self.precision.is_none()
+                    && !is_plain
+                    && self.bucket.is_none(),
                 notes: Vec::new(),
                 plan: None,
             });
@@ -342,27 +361,56 @@ impl ImportCommand {
         if bucket.is_some_and(|bucket| bucket.prints_columns) {
             table::print_columns(open()?, &options, plan.as_ref().ok());
         }
-        let sheet = input.sheet.as_ref();
-        let formula_note = sheet.and_then(|sheet| sheet.formula_note.clone());
-        let plan = plan.map_err(|error| match (bucket, &formula_note) {
-            (Some(_), _) => input.error(advice::describe_for_bucket(&error)),
-            (None, Some(note)) => input.error(format!("{error}. Note that {note}")),
-            (None, None) => input.error(error),
-        })?;
-
-        let mut notes = plan.notes();
-        notes.extend(sheet.into_iter().flat_map(|sheet| sheet.notes.clone()));
-        notes.extend(formula_note);
+        let mut plan = plan.map_err(|error| self.explain_refusal(input, &error))?;
+        let notes = self.settle_doubts(input, &mut plan)?;
         let points = plan.points(open()?)?;
         consume(DetectedInput {
             records: &mut CsvRecords::new(points, interruption, self.bucket.is_some()),
             length: None,
             is_stream: false,
             precision: "ns",
+            is_precision_guessed: false,
             is_own_export: false,
             notes,
             plan: Some(&plan),
         })
+    }
+
+    fn explain_refusal(&self, input: &InputFile, error: &CsvError) -> CommandError {
+        let mut doubts = input.sheet.iter().flat_map(|sheet| &sheet.doubts);
+        match (&self.bucket, doubts.find(|doubt| doubt.lacks_values())) {
+            (Some(_), _) => input.error(advice::describe_for_bucket(error)),
+            (None, Some(doubt)) => input.error(format!("{error}. Note that {doubt}")),
+            (None, None) => input.error(error),
+        }
+    }
+
+    /// Returns the notes on a table, or fails with its first doubt. InfluxDB's commands write all the same.
+    fn settle_doubts(
+        &self,
+        input: &InputFile,
+        plan: &mut CsvPlan,
+    ) -> Result<Vec<String>, CommandError> {
+        let accepted = self.csv.accepted_columns();
+        let sheet_doubts = input.sheet.iter().flat_map(|sheet| &sheet.doubts);
+        let mut doubts: Vec<String> = sheet_doubts
+            .filter_map(|doubt| doubt.question(plan, &accepted))
+            .collect();
+        doubts.extend(plan.take_doubts().iter().map(|doubt| match self.bucket {
+            Some(_) => advice::describe_for_bucket(doubt),
+            None => doubt.to_string(),
+        }));
+        if let Some(doubt) = doubts.first().filter(|_| self.bucket.is_none()) {
+            return Err(input.error(doubt));
+        }
+
+        let sheet_notes = input.sheet.iter().flat_map(|sheet| sheet.notes.clone());
+        Ok(plan
+            .notes()
+            .into_iter()
+            .chain(sheet_notes)
+            .chain(doubts)
+            .collect())
     }
 
     fn csv_options(&self, input: &InputFile) -> CsvOptions {
@@ -398,6 +446,11 @@ impl ImportCommand {
             }
             FileFormat::Workbook => {
                 return Err(input.error("the input is a workbook; use `hyperbytedb import`"));
+            }
+            FileFormat::Columnar => {
+                return Err(
+                    input.error("the input is a Parquet or Arrow file; use `hyperbytedb import`")
+                );
             }
             FileFormat::Csv => true,
             FileFormat::LineProtocol => {

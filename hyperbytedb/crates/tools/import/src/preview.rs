@@ -5,6 +5,7 @@ use std::time::Duration;
 use client::connection::{ConnectionError, encode_parameter};
 use client::output::{CommandError, format_count, print, warn};
 use client::retry::Repetition;
+use client::rows::ResultRow;
 use influxql::quote_ident;
 use points::{DecodeOptions, Precision};
 
@@ -41,7 +42,9 @@ pub fn preview(input: &mut DetectedInput<'_>, command: &ImportCommand) -> Result
 
         match record {
             Record::Point => {
-                precision_check.observe(line, &text);
+                if let Some(warning) = precision_check.observe(line, &text)? {
+                    warn(&warning);
+                }
                 point_count += 1;
                 if point_count <= PREVIEW_POINTS {
                     print(&String::from_utf8_lossy(&text));
@@ -54,6 +57,7 @@ pub fn preview(input: &mut DetectedInput<'_>, command: &ImportCommand) -> Result
                 }
             }
             Record::Statement(_) => has_statements = true,
+            Record::Comment(text) => precision_check.observe_comment(&text),
             _ => {}
         }
     }
@@ -70,30 +74,39 @@ pub fn preview(input: &mut DetectedInput<'_>, command: &ImportCommand) -> Result
     }
 
     // The statements of an export create its database.
-    if let Some(database) = command.database.as_ref().filter(|_| !has_statements)
-        && is_database_missing(command, database)
-    {
-        warn(&format!(
-            "the database {0} does not exist, so the import would fail; first run the query CREATE DATABASE {0}",
-            quote_ident(database)
-        ));
+    if let Some(database) = command.database.as_ref().filter(|_| !has_statements) {
+        warn_of_missing_database(command, database);
     }
     warn("dry run: nothing was written");
     Ok(())
 }
 
+pub fn warn_of_missing_database(command: &ImportCommand, database: &str) {
+    if is_database_missing(command, database) {
+        warn(&format!(
+            "the database {0} does not exist, so the import would fail; first run the query CREATE DATABASE {0}",
+            quote_ident(database)
+        ));
+    }
+}
+
 /// Returns false also if the node cannot be reached, or does not tell this user.
 fn is_database_missing(command: &ImportCommand, database: &str) -> bool {
-    let list_policies = || -> Result<_, ConnectionError> {
-        let form = format!(
-            "db={}&q=SHOW+RETENTION+POLICIES",
-            encode_parameter(database)
-        );
-        let mut session = command.connection.session()?;
-        let response = session.send_query(form, QUERY_TIMEOUT, Repetition::Never)?;
-        session
-            .decode_query_response(response)?
-            .rows("listing the retention policies")
-    };
-    list_policies().is_err_and(|error| error.to_string().contains("database not found"))
+    list_policies(command, database)
+        .is_err_and(|error| error.to_string().contains("database not found"))
+}
+
+pub fn list_policies(
+    command: &ImportCommand,
+    database: &str,
+) -> Result<Vec<ResultRow>, ConnectionError> {
+    let form = format!(
+        "db={}&q=SHOW+RETENTION+POLICIES",
+        encode_parameter(database)
+    );
+    let mut session = command.connection.session()?;
+    let response = session.send_query(form, QUERY_TIMEOUT, Repetition::Never)?;
+    session
+        .decode_query_response(response)?
+        .rows("listing the retention policies")
 }

@@ -78,7 +78,10 @@ pub fn read_all(
     batches: Sender<ImportBatch>,
     shared: &ImportState,
 ) -> Result<ReadFailures, CommandError> {
-    let precision_check = PrecisionCheck::new(input, import);
+    let mut precision_check = PrecisionCheck::new(input, import);
+    if checkpoint.position.line > 0 {
+        precision_check.only_warn();
+    }
     let rate = import
         .bucket
         .as_ref()
@@ -159,8 +162,12 @@ impl BatchReader<'_> {
             self.batch_started_at = Instant::now();
             self.clock_set_at = None;
         }
-        self.precision_check
-            .observe(line_number, &self.text[start..]);
+        if let Some(warning) = self
+            .precision_check
+            .observe(line_number, &self.text[start..])?
+        {
+            warn(&warning);
+        }
         if lacks_time(&self.text[start..]) {
             if self.is_stream {
                 self.update_clock(start);
@@ -243,6 +250,7 @@ impl BatchReader<'_> {
 
     /// Handles a comment, which may set the target of the next lines.
     fn handle_comment(&mut self, text: &str) -> Result<(), CommandError> {
+        self.precision_check.observe_comment(text);
         let Some((key, name)) = text.split_once(':') else {
             return Ok(());
         };
@@ -360,6 +368,7 @@ impl BatchReader<'_> {
             return Ok(());
         }
         let path = self.write_path()?;
+        self.precision_check.only_warn();
         if self.is_blocked() {
             self.shared_time.record_wait();
         }

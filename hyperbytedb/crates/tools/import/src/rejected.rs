@@ -13,9 +13,12 @@ const MAX_REASONS: usize = 1000;
 /// The maximum number of requests that are split and retried to locate rejected lines.
 const MAX_BISECTIONS: u32 = 2000;
 
+/// Stands for the line of a point whose place in its file is unknown.
+const UNLOCATED: u64 = u64::MAX;
+
 /// Statistics on the lines that were rejected for one reason.
 struct ReasonStats {
-    /// The first such line.
+    /// The first such line, or [`UNLOCATED`].
     first_line: u64,
     line_count: u64,
 }
@@ -57,6 +60,20 @@ impl RejectedLines {
         line_count: u64,
         text: &[u8],
     ) -> io::Result<()> {
+        self.count_reason(reason, line_number, line_count);
+        let Some(file) = &mut self.file else {
+            return Ok(());
+        };
+        writeln!(file, "# line {line_number}: {}", reason.replace('\n', " "))?;
+        file.write_all(text)
+    }
+
+    /// Records points that were sent as columns, and so have no line.
+    pub fn record_unlocated(&mut self, reason: &str, count: u64) {
+        self.count_reason(reason, UNLOCATED, count);
+    }
+
+    fn count_reason(&mut self, reason: &str, line_number: u64, line_count: u64) {
         self.line_count += line_count;
         if let Some(stats) = self.reasons.get_mut(reason) {
             stats.first_line = stats.first_line.min(line_number);
@@ -71,11 +88,6 @@ impl RejectedLines {
                 },
             );
         }
-        let Some(file) = &mut self.file else {
-            return Ok(());
-        };
-        writeln!(file, "# line {line_number}: {}", reason.replace('\n', " "))?;
-        file.write_all(text)
     }
 
     /// Returns the reasons that occur earliest in the file, each as `(first line, line count, message)`.
@@ -97,6 +109,10 @@ impl RejectedLines {
     /// Prints the first reasons. Returns the number of rejected lines. `option` is the one that names the file.
     pub fn print_reasons(&self, option: &str) -> u64 {
         for (line, line_count, reason) in self.first_reasons() {
+            if line == UNLOCATED {
+                warn(&format!("{}: {reason}", format_count(line_count, "point")));
+                continue;
+            }
             let suffix = match line_count {
                 1 => String::new(),
                 line_count => format!(" (and {})", format_count(line_count - 1, "other")),

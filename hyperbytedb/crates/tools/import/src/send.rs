@@ -225,7 +225,7 @@ impl BatchSender<'_> {
 }
 
 /// The reason in a message, without the line that it refers to. It is only shown, and decides nothing.
-fn extract_reason(message: &str) -> &str {
+pub fn extract_reason(message: &str) -> &str {
     let message = message.strip_prefix("partial write: ").unwrap_or(message);
     let message = message
         .rsplit_once(" dropped=")

@@ -17,6 +17,12 @@ pub struct NodeRejections {
 }
 
 impl NodeRejections {
+    /// Records that the node rejected some points, of which it is unknown how many values they have.
+    pub fn add_uncounted(&mut self, rejected_count: u64) {
+        self.lines += rejected_count;
+        self.is_incomplete = true;
+    }
+
     /// Records that the node rejected some lines of a request.
     pub fn add(&mut self, rejected_count: u64, body: &[u8]) {
         self.lines += rejected_count;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use client::output::warn;
 use file_formats::csv::{ColumnRole, CsvSource, SuggestedOptions, TablePreview};
+use file_formats::workbook::ConvertedSheet;
 use file_formats::{CsvOptions, CsvPlan};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -16,6 +17,11 @@ pub struct TableResponse {
     has_other_tables: bool,
     measurement: String,
     timezone: String,
+    lacks_zone: bool,
+    /// The sheet of a workbook, followed by the other ones that have data.
+    sheets: Vec<String>,
+    /// The columns that may be tags or fields.
+    undecided: Vec<String>,
     columns: Vec<ColumnResponse>,
     rows: Vec<Vec<String>>,
     /// Values for options that the request did not set.
@@ -30,8 +36,11 @@ struct ColumnResponse {
     field_type: Option<String>,
 }
 
-impl From<TablePreview> for TableResponse {
-    fn from(table: TablePreview) -> Self {
+impl TableResponse {
+    pub fn new(table: TablePreview, sheet: Option<&ConvertedSheet>) -> Self {
+        let sheets = sheet
+            .into_iter()
+            .flat_map(|sheet| [&sheet.name].into_iter().chain(&sheet.other_sheets));
         let columns = table.columns.into_iter().map(|column| ColumnResponse {
             name: column.name,
             role: role_name(column.role),
@@ -45,7 +54,10 @@ impl From<TablePreview> for TableResponse {
             timezone: table.time_zone,
             columns: columns.collect(),
             rows: table.rows,
+            lacks_zone: table.lacks_zone,
+            sheets: sheets.cloned().collect(),
             suggested: suggested_parameters(&table.suggested),
+            undecided: table.suggested.undecided,
         }
     }
 }

@@ -8,10 +8,11 @@ use file_formats::csv::{BatchDuplicates, TablePreview};
 use points::{Batch, DecodeOptions};
 use serde::Serialize;
 
-use super::clock::{ImportClock, now_ns};
-use super::hidden_tags::{self, TagLookup};
+use super::clock::{ImportClock, PrecisionCheck, now_ns};
+use super::forecast::{Forecast, UploadTarget};
+use super::hidden_tags;
 use super::input::InputFile;
-use super::lines::Record;
+use super::lines::{Record, parse_point};
 use super::ordering::CompletionTracker;
 use super::rejected::RejectedLines;
 use super::send::{BatchLine, BatchSender, ImportState};
@@ -22,11 +23,12 @@ use super::workbook::open_text;
 use super::{DetectedInput, ImportCommand};
 
 /// The options of `hyperbytedb import` that control how a file is read.
-pub const UPLOAD_OPTIONS: [&str; 22] = [
+pub const UPLOAD_OPTIONS: [&str; 23] = [
     "precision",
     "encoding",
     "csv",
     "sheet",
+    "accept",
     "measurement",
     "measurement-column",
     "tags",
@@ -60,6 +62,12 @@ pub struct FileUpload {
     pub content: Bytes,
     /// A subset of [`UPLOAD_OPTIONS`] with their values.
     pub options: Vec<(String, String)>,
+}
+
+/// An uploaded file that is ready to be read.
+pub struct OpenUpload {
+    import: ImportCommand,
+    input: InputFile,
 }
 
 /// The result of importing or previewing an uploaded file.
@@ -143,22 +151,49 @@ impl FileUpload {
         Ok(ImportCommand::from_arg_matches(&matches)?)
     }
 
+    /// Converts the sheet of a workbook, which may expand to `limit` bytes.
+    ///
+    /// # Errors
+    /// When an option is invalid, or the workbook cannot be converted.
+    pub fn open(&self, limit: usize) -> Result<OpenUpload, CommandError> {
+        let import = self.to_command()?;
+        let mut input =
+            InputFile::from_upload(&self.name, &self.content, limit as u64, import.encoding)?;
+        open_text(&import, &mut input)?;
+        Ok(OpenUpload { import, input })
+    }
+}
+
+impl OpenUpload {
+    /// The size of the text that a workbook has expanded to, which costs as much memory as a body of that size.
+    #[must_use]
+    pub fn expanded_bytes(&self) -> usize {
+        self.input
+            .sheet
+            .as_ref()
+            .map_or(0, |sheet| sheet.bytes as usize)
+    }
+
     /// Returns the first points without writing them.
     ///
     /// # Errors
     /// When the file's format is not supported, an option is invalid, or a column would hide a tag.
-    pub fn preview(&self, find_tags: &TagLookup<'_>) -> Result<UploadResult, PreviewError> {
+    pub fn preview(self, target: &UploadTarget) -> Result<UploadResult, PreviewError> {
+        let Self { import, mut input } = self;
         let mut table: Option<TablePreview> = None;
-        let result = self.open().and_then(|(import, mut input)| {
-            table = preview_table(&import, &mut input)?;
-            read(&import, &mut input, find_tags, &mut |detected, preview| {
+        let result = preview_table(&import, &mut input).and_then(|found| {
+            table = found;
+            if let Some(table) = &mut table {
+                table.apply_stored_tags(&(target.find_measurement)(&table.measurement).tags);
+            }
+            read(&import, &mut input, target, &mut |detected, preview| {
                 if let (Some(table), Some(plan)) = (table.as_mut(), detected.plan) {
                     table.apply_plan(plan);
                 }
-                preview_points(detected, preview)
+                preview_points(detected, &import, target, preview)
             })
         });
-        let table = table.map(TableResponse::from);
+        let table = table.map(|table| TableResponse::new(table, input.sheet.as_ref()));
         match result {
             Ok(preview) => Ok(UploadResult { table, ..preview }),
             Err(error) => Err(PreviewError {
@@ -171,17 +206,18 @@ impl FileUpload {
     /// Writes all points. `write` is called for each batch of lines.
     ///
     /// # Errors
-    /// Like [`FileUpload::preview`], and when nothing can be written.
+    /// Like [`OpenUpload::preview`], and when nothing can be written.
     pub fn write(
-        &self,
-        find_tags: &TagLookup<'_>,
+        mut self,
+        target: &UploadTarget,
         write: &mut WriteFn<'_>,
     ) -> Result<UploadResult, CommandError> {
-        let (import, mut input) = self.open()?;
+        let import = &self.import;
         let clock = ImportClock::new(import.precision(), now_ns());
         let mut duplicates = BatchDuplicates::default();
 
-        let mut result = read(&import, &mut input, find_tags, &mut |detected, result| {
+        let mut result = read(import, &mut self.input, target, &mut |detected, result| {
+            let precision_check = PrecisionCheck::new(detected, import);
             let shared = ImportState::new(RejectedLines::default(), CompletionTracker::new(None));
             let is_csv = detected.plan.is_some();
             let clock = if is_csv {
@@ -197,7 +233,7 @@ impl FileUpload {
             };
             let outcome = write_all(
                 detected,
-                clock,
+                (clock, precision_check),
                 &shared,
                 write,
                 &mut observe,
@@ -248,15 +284,14 @@ impl FileUpload {
 
     /// Reads line protocol a second time if some of its lines may overwrite each other.
     fn count_overlap(
-        &self,
+        &mut self,
         duplicates: BatchDuplicates,
         clock: &ImportClock,
     ) -> Result<LineOverlap, CommandError> {
         let Some(mut overwrites) = duplicates.second_pass() else {
             return Ok(LineOverlap::default());
         };
-        let (import, mut input) = self.open()?;
-        import.read(&mut input, &mut |detected| {
+        self.import.read(&mut self.input, &mut |detected| {
             let mut text = Vec::new();
             let mut start = 0;
             while let Some((_, record)) = detected.records.next(&mut text)? {
@@ -274,24 +309,19 @@ impl FileUpload {
         })?;
         Ok(overwrites.finish()?.into())
     }
-
-    fn open(&self) -> Result<(ImportCommand, InputFile), CommandError> {
-        let import = self.to_command()?;
-        let input = InputFile::from_upload(&self.name, &self.content, import.encoding)?;
-        Ok((import, input))
-    }
 }
 
 fn read(
     import: &ImportCommand,
     input: &mut InputFile,
-    find_tags: &TagLookup<'_>,
+    target: &UploadTarget,
     consume: &mut dyn FnMut(&mut DetectedInput<'_>, &mut UploadResult) -> Result<(), CommandError>,
 ) -> Result<UploadResult, CommandError> {
     let mut result = UploadResult::default();
     import.read(input, &mut |mut detected| {
         if let Some(plan) = detected.plan {
-            hidden_tags::check(plan, find_tags)?;
+            let find_tags = |name: &str| (target.find_measurement)(name).tags;
+            hidden_tags::check(&plan.undeclared_fields(), &find_tags)?;
         }
 
         result.warnings = std::mem::take(&mut detected.notes);
@@ -312,40 +342,57 @@ fn preview_table(
     TablePreview::new(text.reader, &import.csv_options(input)).map_err(|error| input.error(error))
 }
 
+/// Lists the first points and invalid lines, and reads on to find what the node would reject.
 fn preview_points(
     detected: &mut DetectedInput<'_>,
+    import: &ImportCommand,
+    target: &UploadTarget,
     preview: &mut UploadResult,
 ) -> Result<(), CommandError> {
+    let clock = ImportClock::new(detected.precision, now_ns());
+    let mut precision_check = PrecisionCheck::new(detected, import);
+    let mut forecast = Forecast::default();
     let mut text = Vec::new();
-    while preview.points.len() < PREVIEW_POINTS && preview.reasons.len() < PREVIEW_POINTS {
-        text.clear();
-        match detected.records.next(&mut text)? {
-            None => break,
-            Some((line, Record::Point)) => {
-                let decoded = points::decode(&text, &DecodeOptions::default());
-                match decoded.errors.first() {
-                    Some(error) => preview.reasons.push(RejectionReason {
-                        line,
-                        lines: 1,
-                        reason: error.reason.to_string(),
-                    }),
-                    None => {
-                        let point = String::from_utf8_lossy(&text);
-                        preview.points.push(point.trim_end().to_string());
-                    }
-                }
+    let mut start = 0;
+
+    while let Some((line, record)) = detected.records.next(&mut text)? {
+        let is_listed =
+            preview.points.len() < PREVIEW_POINTS && preview.reasons.len() < PREVIEW_POINTS;
+        let record = match record {
+            Record::Point if is_listed => parse_point(&text[start..], &DecodeOptions::default()),
+            other => other,
+        };
+        match record {
+            Record::Point => {
+                preview
+                    .warnings
+                    .extend(precision_check.observe(line, &text[start..])?);
+                let point = is_listed
+                    .then(|| String::from_utf8_lossy(text[start..].trim_ascii_end()).into_owned());
+                preview.points.extend(point);
+                clock.add_missing_time(&mut text, start);
+                start = text.len();
             }
-            Some((line, Record::Invalid(reason))) => {
-                preview.reasons.push(RejectionReason {
+            Record::Invalid(reason) => {
+                preview.reasons.extend(is_listed.then_some(RejectionReason {
                     line,
                     lines: 1,
                     reason,
-                });
+                }))
             }
-            Some((_, record)) => warn_ignored_directives(&record, &mut preview.warnings),
+            other => observe_directive(&other, &mut precision_check, &mut preview.warnings),
+        }
+
+        text.truncate(start);
+        if start >= BATCH_BYTES {
+            forecast.observe(&clock.decode(&text), target);
+            text.clear();
+            start = 0;
         }
     }
+    forecast.observe(&clock.decode(&text), target);
 
+    preview.warnings.extend(forecast.warnings());
     preview.warnings.extend(
         detected
             .records
@@ -358,9 +405,17 @@ fn preview_points(
 }
 
 /// Warns that an export's statements and context comments are ignored, because the request sets the target.
-fn warn_ignored_directives(record: &Record, warnings: &mut Vec<String>) {
+fn observe_directive(
+    record: &Record,
+    precision_check: &mut PrecisionCheck,
+    warnings: &mut Vec<String>,
+) {
     const WARNING: &str = "the statements, databases and retention policies in the file are ignored, and all points go to the \
         chosen database; `hyperbytedb import` applies them";
+    if let Record::Comment(text) = record {
+        precision_check.observe_comment(text);
+    }
+
     let is_plain_comment = matches!(record, Record::Comment(text) if !text.starts_with("CONTEXT-"));
     if !is_plain_comment && !warnings.iter().any(|warning| warning == WARNING) {
         warnings.push(WARNING.to_string());
@@ -369,7 +424,7 @@ fn warn_ignored_directives(record: &Record, warnings: &mut Vec<String>) {
 
 fn write_all(
     detected: &mut DetectedInput<'_>,
-    clock: &ImportClock,
+    (clock, mut precision_check): (&ImportClock, PrecisionCheck),
     shared: &ImportState,
     write: &mut WriteFn<'_>,
     observe: &mut dyn FnMut(&Batch),
@@ -391,6 +446,7 @@ fn write_all(
         if let Ok(Some((number, record))) = &next {
             match record {
                 Record::Point => {
+                    warnings.extend(precision_check.observe(*number, &text[start..])?);
                     clock.add_missing_time(&mut text, start);
                     lines.push(BatchLine {
                         end: text.len(),
@@ -402,7 +458,7 @@ fn write_all(
                     shared.reject(reason, *number, 1, &line)?;
                 }
                 Record::Statement(_) | Record::Comment(_) => {
-                    warn_ignored_directives(record, warnings);
+                    observe_directive(record, &mut precision_check, warnings);
                 }
                 Record::Pause | Record::PipeStart => {}
             }
@@ -412,6 +468,7 @@ fn write_all(
         let is_at_end = !matches!(next, Ok(Some(_)));
         if is_at_end || text.len() >= BATCH_BYTES {
             let body = Bytes::from(std::mem::take(&mut text));
+            precision_check.only_warn();
             sender.write_lines("", &body, &lines, 0)?;
             observe(&clock.decode(&body));
             lines.clear();

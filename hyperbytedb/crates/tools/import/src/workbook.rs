@@ -18,8 +18,17 @@ pub fn open_text(
     let text = input.open()?;
     let takes_workbooks = command.directives != DirectiveMode::Ignore && command.bucket.is_none();
     if text.format != FileFormat::Workbook || !takes_workbooks {
-        if command.csv.sheet.is_some() && input.sheet.is_none() {
-            return Err(input.error("the input is no .xlsx workbook, so --sheet does not apply"));
+        let options = [
+            ("--sheet", command.csv.sheet.is_some()),
+            ("--accept", !command.csv.accept.is_empty()),
+        ];
+        if let Some((option, _)) = options
+            .iter()
+            .find(|(_, is_set)| *is_set && input.sheet.is_none())
+        {
+            return Err(input.error(format!(
+                "the input is no .xlsx workbook, so {option} does not apply"
+            )));
         }
         return Ok(text);
     }
@@ -30,11 +39,9 @@ pub fn open_text(
     }
 
     let no_room = |error| input.error(WorkbookError::TemporaryFile(error));
-    let limits = if input.is_upload {
-        WorkbookLimits::UPLOAD
-    } else {
-        WorkbookLimits::COMMAND
-    };
+    let limits = input
+        .upload_limit
+        .map_or(WorkbookLimits::COMMAND, WorkbookLimits::for_upload);
     let csv = tempfile::tempfile().map_err(no_room)?;
     let name = command.csv.sheet.as_deref();
     let mut archive = WithoutPauses(text.reader);

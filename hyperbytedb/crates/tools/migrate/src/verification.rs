@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use client::output::CommandError;
+use client::point_pipeline::{TableSink, encode_and_send};
 use migration_protocol::{Digest, MeasurementDigests, SurplusRequest};
 use points::Table;
 use points::digest::visit_digests;
@@ -14,7 +15,6 @@ use storage::migration::{BatchComparison, FieldFinding, ValueOutcome, VerifyScop
 
 use super::node_api::{NodeApi, TooLarge};
 use super::reading::rows_between;
-use super::sending::{TableSink, encode_and_send};
 
 /// The number of findings that are kept for each outcome. All are counted.
 const MAX_EXAMPLES: usize = 20;

@@ -4,6 +4,7 @@ use std::time::Instant;
 
 use client::connection::{Connection, ConnectionError};
 use client::output::CommandError;
+use client::point_pipeline::{TableSink, encode_and_send};
 use client::progress::ProgressDisplay;
 use migration_protocol::{Digest, PolicyStatus, Removal, RemovalCause};
 use parking_lot::Mutex;
@@ -16,7 +17,7 @@ use super::ranges::ShardRange;
 use super::reading::{CopyWindow, read_shards};
 use super::removal::PointRemover;
 use super::run::now_ns;
-use super::sending::{TableSink, encode_and_send, write_body};
+use super::sending::write_body;
 use super::source::MigrationSource;
 use super::verification::{
     Findings, SourceDigests, StoredDigests, compare_digests, stored_digests, verify,

@@ -7,6 +7,7 @@ use points::line_protocol::PrintError;
 use thiserror::Error;
 
 use super::RowConflicts;
+use super::signed_numbers::SignedNumbers;
 
 /// A cell that illustrates an error.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -16,7 +17,7 @@ pub struct ExampleCell {
 }
 
 impl ExampleCell {
-    pub(super) fn new(line: u64, value: &str) -> Self {
+    pub(crate) fn new(line: u64, value: &str) -> Self {
         Self {
             line,
             value: excerpt(value),
@@ -36,13 +37,17 @@ pub(crate) fn excerpt(text: &str) -> String {
 }
 
 /// Quotes an item of a list option, so that the suggestion in an error message can be pasted into a shell.
-fn shell_quote_item(item: &str) -> String {
+#[must_use]
+pub fn shell_quote_item(item: &str) -> String {
     shell_quote_list(&[item])
 }
 
 /// Like [`shell_quote_item`], for several items.
-pub(super) fn shell_quote_list(items: &[&str]) -> String {
-    let escaped: Vec<String> = items.iter().map(|item| item.replace(',', "\\,")).collect();
+pub(super) fn shell_quote_list(items: &[impl AsRef<str>]) -> String {
+    let escaped: Vec<String> = items
+        .iter()
+        .map(|item| item.as_ref().replace(',', "\\,"))
+        .collect();
     shell_quote(&escaped.join(","))
 }
 
@@ -50,7 +55,13 @@ pub(crate) fn shell_quote(text: &str) -> String {
     format!("'{}'", text.replace('\'', "'\\''"))
 }
 
-fn types_option(column: &str, field_type: &str) -> String {
+/// The names of columns, each as an option takes it.
+pub(crate) fn list_columns(names: &[String]) -> String {
+    let escaped: Vec<String> = names.iter().map(|name| name.replace(',', "\\,")).collect();
+    escaped.join(", ")
+}
+
+pub(crate) fn types_option(column: &str, field_type: &str) -> String {
     format!(
         "--types {}",
         shell_quote_item(&format!("{column}={field_type}"))
@@ -102,6 +113,10 @@ pub enum CsvError {
         "use --time to name the time column (or several columns to combine); the columns are: {columns}"
     )]
     NoTimeColumn { columns: String },
+    #[error("several columns have times; choose the time of the points with {choices}")]
+    SeveralTimeColumns { choices: String },
+    #[error("{cause}. If another column is the time, use {choices}")]
+    OtherTimeColumn { cause: Box<Self>, choices: String },
     #[error(
         "the header in line {line} has times, such as {example:?}, but each row must have one time; transpose the table, so that the times form a column"
     )]
@@ -117,17 +132,19 @@ pub enum CsvError {
         as_values: Option<String>,
     },
     #[error(
-        "column {column:?} has times of day, such as {cell}; use --tags '' to store it as a field{}",
-        time.as_ref().map(|time| format!(", or --time {time} if it is a part of the time")).unwrap_or_default()
+        "column {column:?} has times, such as {cell}; use {} to store it as a field, or --ignore {}{}",
+        types_option(column, "string"), shell_quote_item(column),
+        time.as_ref().map(|time| format!(". If it is a part of the time, use --time {time}")).unwrap_or_default()
     )]
-    TimeOfDayOrField {
+    TimeOrField {
         column: String,
         cell: ExampleCell,
         /// The option that adds the column to a date, if the time has no time of day yet.
         time: Option<String>,
     },
     #[error(
-        "several columns are called {0:?}, and a row can only have one time; use --columns to give them different names"
+        "several columns are called {0:?}, and a row can only have one time; choose it with --time {name} or --time {second}, and leave out the columns that belong to the other with --ignore",
+        name = shell_quote_item(.0), second = shell_quote_item(&format!("{}_2", .0))
     )]
     RepeatedTimeColumn(String),
     #[error(
@@ -135,11 +152,19 @@ pub enum CsvError {
     )]
     SeparateAmPm { column: String, time: String },
     #[error(
-        "column {column:?} holds UTC offsets, which the times lack; use --time {time} to apply them, or --timezone 'UTC' if the times are in UTC"
+        "column {column:?} holds UTC offsets or time zones, which the times lack; use --time {time} to apply them, or --timezone 'UTC' if the times are in UTC"
     )]
     SeparateOffset { column: String, time: String },
     #[error(
-        "a tag or field cannot be called \"time\"; add that column to --time or rename it with --columns"
+        "the header {header:?} names a time zone, which the times lack; use --timezone {}, or --timezone 'UTC' to read them as UTC",
+        zone.as_ref().map_or("with the name of that zone, in the form Europe/Berlin".to_string(), |zone| format!("'{zone}' to apply it"))
+    )]
+    ZoneInHeader {
+        header: String,
+        zone: Option<String>,
+    },
+    #[error(
+        "a tag or field cannot be called \"time\"; add that column to --time, leave it out with --ignore, or rename it with --columns"
     )]
     ReservedName,
     #[error(
@@ -172,6 +197,13 @@ pub enum CsvError {
          split the file. If one format fits them all, name it with --time-format"
     )]
     MixedTimes { column: String, cell: ExampleCell },
+    #[error("column {column:?}: {cell} would be a time in {year}; use {advice}")]
+    TimeFarAhead {
+        column: String,
+        cell: ExampleCell,
+        year: i32,
+        advice: String,
+    },
     #[error("column {column:?}: cannot read {cell} as a time; use --time-format to describe it")]
     UnreadableTime { column: String, cell: ExampleCell },
     #[error(
@@ -217,10 +249,13 @@ pub enum CsvError {
     )]
     TagOrField { column: String, cell: ExampleCell },
     #[error(
-        "column {column:?} has numbers with a sign or a unit, such as {cell}; use --strip-units to store the numbers, --tags '' to store it as text, or --tags {} if it identifies the series",
+        "column {column:?} has another text in nearly every row, such as {cell}; use {} to store it as a field, or --ignore {}",
+        types_option(column, "string"),
         shell_quote_item(column)
     )]
-    UnitOrText { column: String, cell: ExampleCell },
+    UniqueText { column: String, cell: ExampleCell },
+    #[error("{0}")]
+    UnitOrText(SignedNumbers),
     #[error(
         "column {column:?} has two units, in {first} and {second}, so its numbers alone would be wrong; convert them to one unit, or use {} to store the column as text",
         types_option(column, "string")
@@ -240,7 +275,7 @@ pub enum CsvError {
 }
 
 impl CsvError {
-    pub(super) fn invalid_option(
+    pub(crate) fn invalid_option(
         option: &'static str,
         value: &str,
         reason: impl Into<String>,
@@ -260,6 +295,8 @@ pub enum RowError {
     NoTime,
     #[error("cannot read {0:?} as a time")]
     InvalidTime(String),
+    #[error("the time lies outside the years 1678 to 2261")]
+    TimeOutOfRange,
     #[error("{0:?} is not a period")]
     InvalidPeriod(String),
     #[error("{0:?} does not exist in the time zone, because clocks are set forward")]

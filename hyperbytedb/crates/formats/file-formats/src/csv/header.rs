@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::dialect::{has_verbatim_v1_header, starts_with_names};
-use super::error::excerpt;
+use super::error::{excerpt, list_columns};
 use super::number::NumberShape;
 use super::record::{Record, RecordReader};
 use super::suggest::{is_date, is_time};
@@ -219,17 +219,45 @@ impl RowSample {
     /// The likely header of a table with `length` columns, or its first row of data if it has no header.
     fn first_table_row(&self, length: usize) -> Option<&Record> {
         // Spreadsheets pad a title with empty cells.
-        let mut rows = self.rows.iter().filter(|row| {
+        let fits = |row: &Record| {
             !row.cell(0).starts_with("# ") && row.len() + 1 >= length && row.width() * 2 > length
-        });
+        };
         let has_values = |row: &Record| row.cells().any(is_number_or_time);
+        // A preamble may have a few dates too, in another column.
+        let count_dates = |index: &usize| {
+            self.rows
+                .iter()
+                .filter(|row| is_date(row.cell(*index)))
+                .count()
+        };
+        let date_column = (0..length).rev().max_by_key(count_dates)?;
+        let begins_times = |pair: &[Record]| {
+            pair[0].len() + 1 >= length && pair.iter().all(|row| is_date(row.cell(date_column)))
+        };
+        let first_values = || {
+            self.rows
+                .iter()
+                .position(|row| fits(row) && has_values(row))
+        };
+        let Some(start) = self
+            .rows
+            .windows(2)
+            .position(begins_times)
+            .or_else(first_values)
+        else {
+            return self.rows.iter().find(|row| fits(row)).or(self.rows.first());
+        };
+
         // A header names more columns than a row of group titles above it, and no fewer than the units below it.
-        let header = rows
-            .clone()
-            .take(MAX_UNIT_ROWS + 1)
-            .take_while(|row| !has_values(row))
-            .min_by_key(|row| Reverse(row.cells().filter(|cell| !cell.is_empty()).count()));
-        header.or(rows.next()).or(self.rows.first())
+        let rank = |row: &&Record| {
+            let names = row.cells().filter(|cell| !cell.is_empty()).count();
+            (!has_values(row), row.len() == length, names)
+        };
+        let above = self.rows[..start].iter().rev().take(MAX_UNIT_ROWS + 1);
+        let header = above
+            .take_while(|row| fits(row) && !row.cells().any(is_date))
+            .max_by_key(rank);
+        header.or(self.rows.get(start))
     }
 
     /// Returns true if rows above the header look like data, that is, they contain a time and a number. A single such
@@ -360,7 +388,7 @@ fn missing_header_error(samples: &[RowSample], options: &CsvOptions) -> CsvError
         return CsvError::NoRows;
     };
     let names = unique_names(row.cells().take(row.width()));
-    let columns = names.join(", ");
+    let columns = list_columns(&names);
     match options
         .time
         .iter()

@@ -6,24 +6,24 @@ use std::io::{self, BufReader, Cursor, Read};
 use super::header::{CsvLayout, HEAD_BYTES};
 use super::overwrites::{ConflictCause, RowConflicts};
 use super::points::PointReader;
-use super::preview::read_head;
+use super::preview::{TableSample, read_head};
 use super::row_lengths::ShortestRows;
 use super::row_reader::RowReader;
-use super::split_time::{Decision, SplitTime};
+use super::signed_numbers::SignedNumbers;
+use super::split_time::SplitTime;
 use super::survey::FileSurvey;
-use super::table::CsvTable;
+use super::table::{ColumnRole, CsvTable};
 use super::time::TimeZoneSpec;
+use super::time_columns::{self, Decision};
 use super::value::NumberNotation;
-use super::{
-    CsvDialect, CsvError, CsvOptions, CsvSource, DecimalMark, signed_numbers, skipped_names,
-};
+use super::{CsvDialect, CsvError, CsvOptions, CsvSource, DecimalMark, skipped_names};
 
 /// Describes how to read a file.
 pub struct CsvPlan {
     pub(super) options: CsvOptions,
     layout: CsvLayout,
     skipped_names_note: Option<String>,
-    split_time_note: Option<String>,
+    time_note: Option<String>,
     explicit_zone: Option<TimeZoneSpec>,
     shortest_rows: ShortestRows,
     pub(super) survey: FileSurvey,
@@ -41,46 +41,43 @@ impl CsvPlan {
         options: &CsvOptions,
     ) -> Result<Self, CsvError> {
         let as_given = Self::with_options(open, options);
-        let Some(split_time) = SplitTime::find(&read_head(open()?)?, options) else {
+        let Some(sample) = TableSample::of_plain_table(&read_head(open()?)?, options) else {
             return as_given;
         };
 
-        let decision = match &as_given {
-            Ok(plan) => split_time.after_success(plan.conflicts(open)?.is_some()),
-            Err(error) => split_time.after_failure(error),
-        };
-        let (plan, note) = match decision {
-            Decision::Keep => return as_given,
-            Decision::Refuse(error) => return Err(error),
-            Decision::Warn(note) => (as_given?, note),
-            Decision::Combine { time, note } => {
-                let options = CsvOptions {
-                    time,
-                    ..options.clone()
-                };
-                (Self::with_options(open, &options)?, note)
+        let split_time = SplitTime::find(&sample, options);
+        let decision = match (as_given, split_time) {
+            (Ok(plan), None) => return Ok(plan),
+            (Ok(plan), Some(split_time)) => {
+                match split_time.after_success(plan.conflicts(open)?.is_some()) {
+                    Some(decision) => decision,
+                    None => return Ok(plan.with_time_note(split_time.warning())),
+                }
             }
+            (Err(error), split_time) => split_time
+                .and_then(|split_time| split_time.after_failure(&error))
+                .unwrap_or_else(|| time_columns::after_failure(&sample, options, error)),
         };
-        Ok(Self {
-            split_time_note: Some(note),
-            ..plan
-        })
+
+        let Decision { time, note } = decision?;
+        let options = CsvOptions {
+            time,
+            ..options.clone()
+        };
+        let plan =
+            Self::with_options(open, &options).map_err(|error| sample.without_bad_tag(error))?;
+        Ok(plan.with_time_note(Some(note)))
+    }
+
+    fn with_time_note(self, time_note: Option<String>) -> Self {
+        Self { time_note, ..self }
     }
 
     fn with_options<'a>(
         open: &dyn Fn() -> io::Result<CsvSource<'a>>,
         options: &CsvOptions,
     ) -> Result<Self, CsvError> {
-        let find_zone = |name: &str| {
-            TimeZoneSpec::from_name(name).ok_or_else(|| {
-                CsvError::invalid_option(
-                    "timezone",
-                    name,
-                    "use a name such as Europe/Berlin or UTC, or an offset such as -05:00",
-                )
-            })
-        };
-        let explicit_zone = options.zone.as_deref().map(find_zone).transpose()?;
+        let explicit_zone = options.explicit_zone()?;
 
         let mut source = open()?;
         let mut head = Vec::new();
@@ -116,7 +113,7 @@ impl CsvPlan {
             options: options.clone(),
             layout,
             skipped_names_note,
-            split_time_note: None,
+            time_note: None,
             explicit_zone,
             shortest_rows,
             survey,
@@ -200,15 +197,46 @@ impl CsvPlan {
             1 => Some("1 line above the header is skipped".to_string()),
             lines => Some(format!("{lines} lines above the header are skipped")),
         };
+        // In the output of a database, such a text has been a text before.
+        let units = self
+            .signed_numbers()
+            .filter(|_| self.layout.dialect != CsvDialect::Plain);
+        let units_note = units.map(|units| units.to_string());
         title_note
             .into_iter()
             .chain(self.name_column_note())
-            .chain(self.split_time_note.clone())
+            .chain(self.time_note.clone())
             .chain(self.survey.notes.0.iter().cloned())
             .chain(self.skipped_names_note.clone())
             .chain(self.separator_note())
-            .chain(signed_numbers::note(&self.survey.fields.profiles))
+            .chain(units_note)
             .collect()
+    }
+
+    /// Removes and returns the questions about values that can be stored, but probably not as they are meant. An import
+    /// has no undo, so it must ask the first one instead of writing.
+    pub fn take_doubts(&mut self) -> Vec<CsvError> {
+        let units = self
+            .signed_numbers()
+            .filter(|_| self.layout.dialect == CsvDialect::Plain);
+        let mut doubts = std::mem::take(&mut self.survey.doubts);
+        doubts.extend(units);
+        doubts
+    }
+
+    fn signed_numbers(&self) -> Option<CsvError> {
+        SignedNumbers::find(&self.survey.fields.profiles).map(CsvError::UnitOrText)
+    }
+
+    /// Returns true if a field of this name is stored as a number.
+    pub(crate) fn is_numeric(&self, name: &str) -> bool {
+        self.survey.fields.numeric().any(|field| field.name == name)
+    }
+
+    /// The name and the role of the column at a position, and whether an option gives it a type.
+    pub(crate) fn column(&self, index: usize) -> Option<(&str, ColumnRole, bool)> {
+        let column = self.survey.columns.get(index)?;
+        Some((&column.name, column.role, column.field_type.is_some()))
     }
 
     /// Tells the user what becomes of the column `name`, if neither the header nor an option settles that.

@@ -32,7 +32,7 @@ pub struct RowCounts {
 }
 
 /// The row counts and the overwrites of a file.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct CsvCounts {
     pub rows: RowCounts,
     pub overwrites: OverwriteStats,

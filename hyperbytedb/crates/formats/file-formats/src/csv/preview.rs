@@ -3,7 +3,7 @@
 //! The description is read with the same code as an import. Unlike an import, it tolerates missing or wrong options,
 //! because its purpose is to let a user choose them.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::io::Read;
 
 use points::FieldType;
@@ -11,7 +11,7 @@ use points::FieldType;
 use super::fields::FieldProfile;
 use super::header::{CsvLayout, HEAD_BYTES};
 use super::row_reader::{RowKind, RowReader};
-use super::suggest::SuggestedOptions;
+use super::suggest::{SuggestedOptions, count_distinct, is_mostly, is_time};
 use super::table::{ColumnRole, CsvColumn, CsvTable, positional_name};
 use super::time::TimeZoneSpec;
 use super::value::CellSyntax;
@@ -22,6 +22,8 @@ const PREVIEW_ROWS: usize = 10;
 /// The maximum numbers of rows and cells that suggestions are based on.
 const SAMPLE_ROWS: usize = 1000;
 const SAMPLE_CELLS: usize = 200_000;
+/// So few rows cannot show whether the values of a column repeat.
+const FEW_ROWS: usize = 20;
 /// Longer cells are cut off, and end with an ellipsis.
 const MAX_CELL_BYTES: usize = 200;
 
@@ -48,6 +50,8 @@ pub struct TablePreview {
     pub measurement: String,
     /// The time zone of times that do not specify one.
     pub time_zone: String,
+    /// True if that zone applies, and is UTC only because nothing names one. It is known after the first pass.
+    pub lacks_zone: bool,
     pub columns: Vec<ColumnPreview>,
     /// The first rows, with one cell for each column.
     pub rows: Vec<Vec<String>>,
@@ -101,10 +105,10 @@ impl TablePreview {
             .iter()
             .any(|column| column.role == ColumnRole::Time);
         if options.time.is_empty() && (layout.dialect == CsvDialect::Plain || !has_time) {
-            suggested.add_time(&sample.columns, &sample.rows);
+            suggested.add_time(&sample);
         }
         if !sample.has_declared_tags {
-            suggested.add_tags(&sample.columns, &sample.rows, &options);
+            suggested.add_tags(&sample, &options);
         }
 
         let columns = (0..sample.columns.len())
@@ -117,14 +121,28 @@ impl TablePreview {
             has_other_tables: sample.has_other_tables,
             measurement: sample.measurement,
             time_zone: zone_name(sample.zone.unwrap_or(TimeZoneSpec::UTC)),
+            lacks_zone: false,
             columns,
             rows: sample.rows,
             suggested,
         }))
     }
 
+    /// Proposes those of the undecided columns as tags that the measurement has as tags already.
+    pub fn apply_stored_tags(&mut self, stored: &HashSet<String>) {
+        let known = self
+            .suggested
+            .undecided
+            .extract_if(.., |name| stored.contains(name));
+        if let Some(tags) = &mut self.suggested.tags {
+            tags.extend(known);
+        }
+    }
+
     /// Replaces the types that were inferred from the first rows with those that the whole file has.
     pub fn apply_plan(&mut self, plan: &CsvPlan) {
+        self.lacks_zone = plan.survey.timeline.lacks_zone == Some(true);
+
         let mut types: HashMap<&str, Option<FieldType>> = HashMap::new();
         for field in &plan.survey.fields.profiles {
             // The same column can have different types in different measurements.
@@ -140,11 +158,45 @@ impl TablePreview {
 }
 
 impl TableSample {
-    pub(super) fn read(
-        head: &str,
-        layout: CsvLayout,
-        options: &CsvOptions,
-    ) -> Result<Self, CsvError> {
+    /// Returns `None` for another dialect, and for a text without a header, which the first pass reports.
+    pub(super) fn of_plain_table(head: &str, options: &CsvOptions) -> Option<Self> {
+        let guess = || CsvLayout::guess(head, options).filter(|(_, unnamed)| *unnamed == 0);
+        let layout = CsvLayout::detect(head.as_bytes(), options)
+            .ok()
+            .or_else(|| Some(guess()?.0))?;
+        if layout.dialect != CsvDialect::Plain {
+            return None;
+        }
+        Self::read(head, layout, options).ok()
+    }
+
+    /// Returns true if a column differs in nearly every row, although the rows do not share one time. As a tag, it would
+    /// make a series of each point.
+    pub(super) fn is_unique_text(&self, index: usize) -> bool {
+        let row_count = self.rows.len();
+        let is_unique = |index: usize| count_distinct(&self.rows, &[index]) * 10 >= row_count * 9;
+        let has_own_times = |other: usize| {
+            is_mostly(&self.rows, other, is_time)
+                && count_distinct(&self.rows, &[other]) * 2 > row_count
+        };
+        row_count > FEW_ROWS && is_unique(index) && (0..self.columns.len()).any(has_own_times)
+    }
+
+    /// Replaces an error that advises such a tag.
+    pub(super) fn without_bad_tag(&self, error: CsvError) -> CsvError {
+        let is_unique = |name: &str| {
+            let index = self.columns.iter().position(|column| column.name == name);
+            index.is_some_and(|index| self.is_unique_text(index))
+        };
+        match error {
+            CsvError::TagOrField { column, cell } if is_unique(&column) => {
+                CsvError::UniqueText { column, cell }
+            }
+            error => error,
+        }
+    }
+
+    fn read(head: &str, layout: CsvLayout, options: &CsvOptions) -> Result<Self, CsvError> {
         let zone = options.zone.as_deref().and_then(TimeZoneSpec::from_name);
         let source = Box::new(head.as_bytes());
         let mut reader = RowReader::new(source, layout, options, zone, CsvTable::lenient)?;

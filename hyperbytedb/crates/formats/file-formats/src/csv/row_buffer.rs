@@ -30,6 +30,8 @@ pub(super) struct RowBuffer<'a> {
     pub(super) table: CsvTable,
     /// The time zone for times that do not specify one.
     pub(super) zone: TimeZoneSpec,
+    /// False if that zone is only the default.
+    pub(super) has_given_zone: bool,
     /// The measurement and tags from the comment above the header.
     pub(super) table_series: Option<(String, Vec<(String, String)>)>,
     pub(super) record: Record,
@@ -53,6 +55,7 @@ impl<'a> RowBuffer<'a> {
             options,
             table: CsvTable::default(),
             zone: TimeZoneSpec::UTC,
+            has_given_zone: false,
             table_series: None,
             record: Record::default(),
             series: RowSeries::default(),

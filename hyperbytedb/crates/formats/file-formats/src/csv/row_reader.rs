@@ -298,11 +298,9 @@ impl<'a> RowReader<'a> {
         };
         self.expects_header = false;
         self.lengths.start_below(line);
-        self.row.zone = self
-            .annotations
-            .zone
-            .or(self.explicit_zone)
-            .unwrap_or(TimeZoneSpec::UTC);
+        let zone = self.annotations.zone.or(self.explicit_zone);
+        self.row.has_given_zone = zone.is_some();
+        self.row.zone = zone.unwrap_or(TimeZoneSpec::UTC);
         self.row.set_table(table)
     }
 

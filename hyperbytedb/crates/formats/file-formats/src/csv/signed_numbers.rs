@@ -1,12 +1,13 @@
 //! Notices columns of numbers that become text because of a sign or a unit, as in `$188.04`, `(78.00)` or `21.5 °C`.
 //!
-//! They are removed only on request, since recurring imports rely on the types that they have stored so far.
+//! The import asks about them. It removes nothing unasked, since recurring imports rely on the types that they have stored.
 
 use std::collections::HashSet;
+use std::fmt;
 
 use points::FieldType;
 
-use super::error::shell_quote_list;
+use super::error::{ExampleCell, shell_quote_list};
 use super::fields::FieldProfile;
 use super::number::{NumberShape, normalize_accounting};
 use super::units::Quantity;
@@ -35,42 +36,47 @@ fn is_sign(character: char) -> bool {
     is_currency(character) || character.is_whitespace() || "%‰°()+-−".contains(character)
 }
 
-/// Names the fields that are stored as text although all their digits belong to such numbers.
-pub(super) fn note(fields: &[FieldProfile]) -> Option<String> {
-    let mut seen_names = HashSet::new();
-    let (names, examples): (Vec<&str>, Vec<_>) = fields
-        .iter()
-        .filter(|field| field.field_type == Some(FieldType::String) && !field.has_explicit_type)
-        .filter_map(|field| Some((field.name.as_str(), field.number_with_sign()?)))
-        .filter(|(name, _)| seen_names.insert(*name))
-        .unzip();
-    let example = examples.first()?;
+/// The fields that would be stored as text although all their digits belong to such numbers, each with an example.
+#[derive(Debug)]
+pub struct SignedNumbers(Vec<(String, ExampleCell)>);
 
-    let has_other_signs = examples
-        .iter()
-        .any(|cell| normalize_accounting(&cell.value).is_none());
-    let has_parentheses = examples.iter().any(|cell| cell.value.contains('('));
-    let remedy = if has_other_signs && has_parentheses {
-        "use --strip-units and --accounting"
-    } else if has_other_signs {
-        "use --strip-units"
-    } else {
-        "use --accounting"
-    };
+impl SignedNumbers {
+    pub(super) fn find(fields: &[FieldProfile]) -> Option<Self> {
+        let mut seen_names = HashSet::new();
+        let found: Vec<(String, ExampleCell)> = fields
+            .iter()
+            .filter(|field| field.field_type == Some(FieldType::String) && !field.has_explicit_type)
+            .filter_map(|field| Some((field.name.clone(), field.number_with_sign()?.clone())))
+            .filter(|(name, _)| seen_names.insert(name.clone()))
+            .collect();
+        (!found.is_empty()).then_some(Self(found))
+    }
+}
 
-    let noun = if names.len() == 1 {
-        "column"
-    } else {
-        "columns"
-    };
-    let quoted: Vec<String> = names.iter().map(|name| format!("{name:?}")).collect();
-    let types: Vec<String> = names.iter().map(|name| format!("{name}=string")).collect();
-    let types: Vec<&str> = types.iter().map(String::as_str).collect();
-    Some(format!(
-        "{noun} {}: numbers with a sign or a unit, such as {example}, are stored as text, and a field that has text rejects \
-         numbers. To store numbers, {remedy}. Drop the field first if it is already stored. If you want text, use \
-         --types {}",
-        quoted.join(", "),
-        shell_quote_list(&types)
-    ))
+impl fmt::Display for SignedNumbers {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let values = || self.0.iter().map(|(_, cell)| &cell.value);
+        let has_other_signs = values().any(|value| normalize_accounting(value).is_none());
+        let remedy = match (has_other_signs, values().any(|value| value.contains('('))) {
+            (true, true) => "--strip-units --accounting",
+            (true, false) => "--strip-units",
+            (false, _) => "--accounting",
+        };
+
+        let names: Vec<String> = self.0.iter().map(|(name, _)| format!("{name:?}")).collect();
+        let types: Vec<String> = self
+            .0
+            .iter()
+            .map(|(name, _)| format!("{name}=string"))
+            .collect();
+        write!(
+            f,
+            "column{} {}: numbers with a sign or a unit, such as {}, would be stored as text, and a field that has text \
+             rejects numbers; use {remedy} to store numbers, or --types {} to store text",
+            if names.len() == 1 { "" } else { "s" },
+            names.join(", "),
+            self.0[0].1,
+            shell_quote_list(&types)
+        )
+    }
 }

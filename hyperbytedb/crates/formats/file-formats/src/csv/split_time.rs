@@ -4,15 +4,27 @@
 //! import that succeeds as it is must store the same points as ever, because it may be repeated every day.
 
 use super::error::shell_quote_list;
-use super::header::CsvLayout;
 use super::number::is_digits;
 use super::preview::TableSample;
 use super::suggest::{
-    cells, count_distinct, has_clock_name, has_time_word, is_date, is_label_column, is_mostly,
-    is_time, is_time_of_day, names, time_from_values, with_qualifiers,
+    cells, count_distinct, is_date, is_label_column, is_mostly, is_time, is_time_of_day, names,
+    with_qualifiers,
 };
 use super::table::{ColumnRole, CsvColumn};
-use super::{CsvDialect, CsvError, CsvOptions};
+use super::time::TimePattern;
+use super::time_columns::{Decision, candidates, has_clock_name, has_hour_name};
+use super::{CsvError, CsvOptions};
+
+/// Parts of the names of columns that hold a time.
+const TIME_WORDS: [&str; 8] = [
+    "time", "date", "epoch", "clock", "zeit", "datum", "heure", "hora",
+];
+/// Times of day without a colon need a pattern, so the question offers those of these that fit.
+const CLOCK_PATTERNS: [&str; 4] = ["%Hh%M", "%H", "%H%M", "%H%M%S"];
+const DATE_PATTERNS: [&str; 10] = [
+    "%Y-%m-%d", "%Y/%m/%d", "%Y%m%d", "%d.%m.%Y", "%d.%m.%y", "%d-%m-%Y", "%d/%m/%Y", "%m/%d/%Y",
+    "%d/%m/%y", "%m/%d/%y",
+];
 
 /// A column that has only dates, and the columns that may have their times of day.
 pub(super) struct SplitTime {
@@ -28,6 +40,8 @@ struct ClockColumn {
     name: String,
     /// The value of the option `time` that includes it.
     time: Vec<String>,
+    /// The values of the option `time_format` that read that time, if it needs one.
+    patterns: Vec<String>,
     /// Whether it tells apart the rows that have the same date and series.
     separates_rows: bool,
     has_time_word: bool,
@@ -36,123 +50,111 @@ struct ClockColumn {
     is_tag: bool,
 }
 
-/// What to do about a [`SplitTime`].
-pub(super) enum Decision {
-    Keep,
-    Warn(String),
-    Combine { time: Vec<String>, note: String },
-    Refuse(CsvError),
-}
-
 impl SplitTime {
     /// Examines the first rows of a file.
-    pub(super) fn find(head: &str, options: &CsvOptions) -> Option<Self> {
-        let layout = match CsvLayout::detect(head.as_bytes(), options) {
-            Ok(layout) => layout,
-            Err(_) => {
-                CsvLayout::guess(head, options)
-                    .filter(|(_, unnamed)| *unnamed == 0)?
-                    .0
-            }
+    pub(super) fn find(sample: &TableSample, options: &CsvOptions) -> Option<Self> {
+        let TableSample { columns, rows, .. } = sample;
+        let is_given = |index: &usize| {
+            columns[*index].role == ColumnRole::Time && !is_mostly(rows, *index, is_time_of_day)
         };
-        if layout.dialect != CsvDialect::Plain || options.time.len() > 1 {
+        let find_date = |is_evident: fn(&str) -> bool| {
+            let mut found = candidates(sample, is_evident).into_iter();
+            found.find(|index| is_mostly(rows, *index, is_evident))
+        };
+        let date = (0..columns.len())
+            .find(is_given)
+            .or_else(|| find_date(is_date))
+            .or_else(|| find_date(is_whole_day))?;
+        let has_only_dates = is_mostly(rows, date, is_whole_day)
+            && !cells(rows, date).any(|cell| cell.contains(':'));
+        if !has_only_dates || options.time.len() > 1 {
             return None;
         }
 
-        // The first pass reports a text that cannot be read.
-        let sample = TableSample::read(head, layout, options).ok()?;
-        let TableSample { columns, rows, .. } = &sample;
-        let clocks: Vec<usize> = (0..columns.len())
-            .filter(|index| {
-                may_be_clock(&columns[*index]) && is_mostly(rows, *index, is_time_of_day)
+        let clocks: Vec<(usize, Vec<String>)> = (0..columns.len())
+            .filter(|index| may_be_clock(&columns[*index]))
+            .map(|index| (index, fitting_patterns(sample, date, index)))
+            .filter(|(index, patterns)| {
+                !patterns.is_empty() || is_mostly(rows, *index, is_time_of_day)
             })
             .collect();
         if clocks.is_empty() {
             return None;
         }
 
-        let date = *time_from_values(columns, rows).first()?;
-        if !is_mostly(rows, date, is_whole_day) || cells(rows, date).any(|cell| cell.contains(':'))
-        {
-            return None;
-        }
-
-        let mut key = series_columns(&sample, options);
-        key.retain(|index| !clocks.contains(index));
+        let mut key = series_columns(sample, options);
+        key.retain(|index| clocks.iter().all(|(clock, _)| clock != index));
         key.push(date);
         let days = count_distinct(rows, &key);
-        let count_with = |other: usize| count_distinct(rows, &[key.as_slice(), &[other]].concat());
-        let describe = |&clock: &usize| {
-            let separated = count_with(clock) - days;
-            let time = with_qualifiers(vec![date, clock], columns, rows);
-            // A column such as the number of a station may be what tells the rows of a day apart.
-            let has_rival = (0..columns.len()).any(|other| {
-                !time.contains(&other)
-                    && count_distinct(rows, &[other]) * 2 <= rows.len()
-                    && count_with(other) >= days + separated
-            });
-            let is_daily = days * 2 > rows.len();
+        let describe = |(clock, patterns): (usize, Vec<String>)| {
+            let column = &columns[clock];
+            let separated = count_distinct(rows, &[key.as_slice(), &[clock]].concat()) - days;
+            let has_colons = patterns.is_empty();
             ClockColumn {
-                name: columns[clock].name.clone(),
-                time: names(columns, &time),
+                name: column.name.clone(),
+                time: names(columns, &with_qualifiers(vec![date, clock], columns, rows)),
+                patterns,
                 // A daily file may have a few dates twice by mistake.
                 separates_rows: separated * 10 >= rows.len(),
-                has_time_word: has_time_word(&columns[clock]),
-                is_surely_time: has_clock_name(&columns[clock]) || !is_daily && !has_rival,
-                is_tag: columns[clock].role == ColumnRole::Tag,
+                has_time_word: has_time_word(column),
+                is_surely_time: has_colons && has_clock_name(column),
+                is_tag: column.role == ColumnRole::Tag,
             }
         };
 
         Some(Self {
             date: columns[date].name.clone(),
-            clocks: clocks.iter().map(describe).collect(),
+            clocks: clocks.into_iter().map(describe).collect(),
             is_date_the_time: columns[date].role == ColumnRole::Time,
             has_time_option: !options.time.is_empty(),
         })
     }
 
-    /// Decides for a file that can be imported as it is. `has_conflicts` says whether its rows overwrite each other.
-    pub(super) fn after_success(&self, has_conflicts: bool) -> Decision {
+    /// Decides for a file that can be imported as it is, or returns `None` if it should be. `has_conflicts` says whether
+    /// its rows overwrite each other.
+    pub(super) fn after_success(&self, has_conflicts: bool) -> Option<Result<Decision, CsvError>> {
         let clocks = self.fitting_clocks();
-        if clocks.is_empty() {
-            return Decision::Keep;
-        }
-        if has_conflicts && !clocks.iter().any(|clock| clock.is_tag) {
-            return self.resolve(&clocks);
-        }
-
-        Decision::Warn(format!(
-            "all points are at midnight, because column {:?} has only dates; to add their times of day, use {}, and leave \
-             that column out of --tags",
-            self.date,
-            list_choices(&clocks)
-        ))
+        let needs_clock =
+            has_conflicts && !clocks.is_empty() && !clocks.iter().any(|clock| clock.is_tag);
+        needs_clock.then(|| self.resolve(&clocks))
     }
 
-    /// Decides for a file that has been refused.
-    pub(super) fn after_failure(&self, error: &CsvError) -> Decision {
+    /// The warning for a file that is imported as it is.
+    pub(super) fn warning(&self) -> Option<String> {
+        let clocks = self.fitting_clocks();
+        (!clocks.is_empty()).then(|| {
+            format!(
+                "all points are at midnight, because column {:?} has only dates; to add their times of day, use {}, and \
+                 leave that column out of --tags",
+                self.date,
+                list_choices(&clocks)
+            )
+        })
+    }
+
+    /// Decides for a file that has been refused, or returns `None` if the refusal has another cause.
+    pub(super) fn after_failure(&self, error: &CsvError) -> Option<Result<Decision, CsvError>> {
         let clocks = self.fitting_clocks();
         let is_other_fault = matches!(
             error,
             CsvError::Read(_) | CsvError::UnknownColumn { .. } | CsvError::InvalidOption { .. }
         );
         if is_other_fault || clocks.iter().any(|clock| clock.is_tag) {
-            return Decision::Keep;
+            return None;
         }
         if !clocks.is_empty() {
-            return self.resolve(&clocks);
+            return Some(self.resolve(&clocks));
         }
 
-        if let CsvError::TimeOfDayOrField { column, cell, .. } = error
-            && let Some(clock) = self.clocks.iter().find(|clock| clock.name == *column)
-        {
-            return Decision::Refuse(CsvError::TimeOfDayOrField {
-                column: column.clone(),
-                cell: cell.clone(),
-                time: Some(quote_names(&clock.time)),
-            });
-        }
-        Decision::Keep
+        let CsvError::TimeOrField { column, cell, .. } = error else {
+            return None;
+        };
+        let clock = self.clocks.iter().find(|clock| clock.name == *column)?;
+        Some(Err(CsvError::TimeOrField {
+            column: column.clone(),
+            cell: cell.clone(),
+            time: Some(shell_quote_list(&clock.time)),
+        }))
     }
 
     /// A time of day beside unique dates may be a value, such as the time of sunrise.
@@ -163,21 +165,21 @@ impl SplitTime {
             .collect()
     }
 
-    fn resolve(&self, clocks: &[&ClockColumn]) -> Decision {
+    fn resolve(&self, clocks: &[&ClockColumn]) -> Result<Decision, CsvError> {
         if let [clock] = clocks
             && clock.is_surely_time
             && !self.has_time_option
         {
-            return Decision::Combine {
+            return Ok(Decision {
                 time: clock.time.clone(),
                 note: format!(
                     "the dates in column {:?} are combined with the times of day in column {:?}",
                     self.date, clock.name
                 ),
-            };
+            });
         }
 
-        Decision::Refuse(CsvError::SplitTime {
+        Err(CsvError::SplitTime {
             date: self.date.clone(),
             choices: list_choices(clocks),
             as_values: self.options_for_values(clocks),
@@ -194,7 +196,7 @@ impl SplitTime {
             .iter()
             .map(|clock| format!("{}=string", clock.name))
             .collect();
-        let mut as_values = format!("--types {}", quote_names(&types));
+        let mut as_values = format!("--types {}", shell_quote_list(&types));
         if !self.is_date_the_time {
             as_values = format!("--time {} {as_values}", shell_quote_list(&[&self.date]));
         }
@@ -227,14 +229,60 @@ fn series_columns(sample: &TableSample, options: &CsvOptions) -> Vec<usize> {
         .collect()
 }
 
-fn quote_names(names: &[String]) -> String {
-    shell_quote_list(&names.iter().map(String::as_str).collect::<Vec<&str>>())
+fn has_time_word(column: &CsvColumn) -> bool {
+    let name = column.name.to_lowercase();
+    name == "ts" || TIME_WORDS.iter().any(|word| name.contains(word))
+}
+
+/// The patterns that read the dates together with times of day such as `0030`, `7` or `07h30`.
+fn fitting_patterns(sample: &TableSample, date: usize, clock: usize) -> Vec<String> {
+    if !has_hour_name(&sample.columns[clock]) {
+        return Vec::new();
+    }
+
+    let rows = sample
+        .rows
+        .iter()
+        .filter(|row| is_whole_day(row[date].trim()));
+    let times: Vec<String> = rows
+        .map(|row| format!("{} {}", row[date].trim(), row[clock].trim()))
+        .collect();
+    let fits = |text: &String| {
+        let year_is_whole = |(local, _): (chrono::NaiveDateTime, _)| {
+            local.and_utc().timestamp_nanos_opt().is_some()
+        };
+        TimePattern::from_option(text).is_ok_and(|pattern| {
+            times
+                .iter()
+                .all(|time| pattern.parse(time).is_some_and(year_is_whole))
+        })
+    };
+    let with_dates = |clock: &str| {
+        DATE_PATTERNS
+            .iter()
+            .map(|date| format!("{date} {clock}"))
+            .filter(fits)
+            .collect()
+    };
+    let mut patterns = CLOCK_PATTERNS.into_iter().map(with_dates);
+    patterns
+        .find(|patterns: &Vec<String>| !patterns.is_empty())
+        .unwrap_or_default()
 }
 
 fn list_choices(clocks: &[&ClockColumn]) -> String {
-    let choices: Vec<String> = clocks
-        .iter()
-        .map(|clock| format!("--time {}", quote_names(&clock.time)))
-        .collect();
+    let mut choices = Vec::new();
+    for clock in clocks {
+        let time = format!("--time {}", shell_quote_list(&clock.time));
+        choices.extend(
+            clock
+                .patterns
+                .iter()
+                .map(|pattern| format!("{time} --time-format '{pattern}'")),
+        );
+        if clock.patterns.is_empty() {
+            choices.push(time);
+        }
+    }
     choices.join(" or ")
 }

@@ -1,12 +1,10 @@
-//! Guesses the options that a file needs from its first rows.
+//! Proposes the options that a file needs, from its first rows.
 //!
-//! The guesses are starting values for a user who sees the table. An import applies only one on its own, which is that of
-//! [a date and its time of day](super::split_time).
+//! The proposals are starting values for a user who sees the table, and follow the rules of an import.
 //!
-//! - The time is a column of dates or timestamps, with the time of day, AM/PM and the UTC offset if they have their own
-//!   columns. It may also be the columns `year`, `month`, `day` and so on.
-//! - The tags are the columns of short text whose values repeat, or all such columns if there are at most 20 rows. If rows
-//!   would still overwrite each other, a column of text or integers that tells them apart becomes a tag too.
+//! - The time is [the column that has times](super::time_columns), with the time of day, AM/PM and the UTC offset if they
+//!   have their own columns. It may also be the columns `year`, `month`, `day` and so on.
+//! - The tags are the columns without which many rows would overwrite each other. The user decides on other texts.
 //! - If the first row is data rather than a header, the columns are named `column_1`, `column_2` and so on.
 
 use std::collections::HashSet;
@@ -14,38 +12,14 @@ use std::collections::HashSet;
 use super::CsvOptions;
 use super::fields::FieldProfile;
 use super::number::{NumberShape, is_digits};
-use super::table::{ColumnRole, CsvColumn, is_time_name, with_plain_spaces};
-use super::time::{TimeFormat, TimeQualifier, TimeZoneSpec};
+use super::preview::TableSample;
+use super::table::{ColumnRole, CsvColumn, with_plain_spaces};
+use super::time::{EPOCH_FROM_1900, TimeFormat, TimeQualifier, TimeZoneSpec, names_utc};
+use super::time_columns::{candidates, has_clock_name, has_hour_name};
 
 /// Text that is longer than this is a message rather than the name of a series.
 const MAX_TAG_BYTES: usize = 100;
-/// So few rows cannot show whether the values of a column repeat.
-const FEW_ROWS: usize = 20;
 const TIME_PARTS: [&str; 6] = ["year", "month", "day", "hour", "minute", "second"];
-/// Parts of the names of columns that hold a time.
-const TIME_WORDS: [&str; 8] = [
-    "time", "date", "epoch", "clock", "zeit", "datum", "heure", "hora",
-];
-
-/// The whole names, without their spaces, of columns that say when a row was measured.
-const CLOCK_NAMES: [&str; 16] = [
-    "time",
-    "timestamp",
-    "ts",
-    "clock",
-    "timeofday",
-    "localtime",
-    "utctime",
-    "timeutc",
-    "starttime",
-    "endtime",
-    "zeit",
-    "uhrzeit",
-    "startzeit",
-    "endzeit",
-    "heure",
-    "hora",
-];
 
 /// Values for options that were not given. They have the meanings of those in [`CsvOptions`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -54,6 +28,8 @@ pub struct SuggestedOptions {
     pub time: Vec<String>,
     /// `None` if the file or the options declare the tags.
     pub tags: Option<Vec<String>>,
+    /// The columns that may be tags, although most rows differ without them.
+    pub undecided: Vec<String>,
     /// Names for the columns of a file without a header.
     pub columns: Vec<String>,
     /// The lines above the data of a file without a header.
@@ -61,9 +37,10 @@ pub struct SuggestedOptions {
 }
 
 impl SuggestedOptions {
-    pub(super) fn add_time(&mut self, columns: &[CsvColumn], rows: &[Vec<String>]) {
+    pub(super) fn add_time(&mut self, sample: &TableSample) {
+        let TableSample { columns, rows, .. } = sample;
         let indexes = time_from_parts(columns)
-            .unwrap_or_else(|| with_qualifiers(time_from_values(columns, rows), columns, rows));
+            .unwrap_or_else(|| with_qualifiers(time_from_values(sample), columns, rows));
         if indexes
             .iter()
             .any(|index| columns[*index].role != ColumnRole::Time)
@@ -73,12 +50,8 @@ impl SuggestedOptions {
     }
 
     /// Suggests the columns that identify a series. Call it after [`Self::add_time`].
-    pub(super) fn add_tags(
-        &mut self,
-        columns: &[CsvColumn],
-        rows: &[Vec<String>],
-        options: &CsvOptions,
-    ) {
+    pub(super) fn add_tags(&mut self, sample: &TableSample, options: &CsvOptions) {
+        let TableSample { columns, rows, .. } = sample;
         let is_time = |index: &usize| {
             columns[*index].role == ColumnRole::Time || self.time.contains(&columns[*index].name)
         };
@@ -94,39 +67,56 @@ impl SuggestedOptions {
             (0..columns.len()).filter(|index| columns[*index].role == ColumnRole::Measurement),
         );
 
-        let is_unique = |key: &[usize]| count_distinct(rows, key) == rows.len();
-        let repeats = |index: usize| count_distinct(rows, &[index]) * 2 <= rows.len();
-        // As tags, prices and percentages would get no note that they are not stored as numbers.
         let is_amount = |index: usize| {
-            let profile = FieldProfile::from_sample(rows, index, options);
-            profile.number_with_sign().is_some()
+            FieldProfile::from_sample(rows, index, options)
+                .number_with_sign()
+                .is_some()
         };
-        let labels: Vec<usize> = fields
-            .iter()
-            .copied()
-            .filter(|index| is_label_column(rows, *index, options))
-            .collect();
-        let mut tags: Vec<usize> = labels
-            .iter()
-            .copied()
-            .filter(|index| !is_amount(*index))
-            .filter(|index| rows.len() <= FEW_ROWS || repeats(*index))
-            .collect();
-        key.extend(&tags);
+        let is_label = |index: &usize| {
+            is_label_column(rows, *index, options)
+                && !is_amount(*index)
+                && !has_hour_name(&columns[*index])
+        };
+        let is_id = |index: &usize| {
+            count_distinct(rows, &[*index]) * 2 <= rows.len() && cells(rows, *index).all(is_digits)
+        };
+        let is_clock = |index: &usize| {
+            has_hour_name(&columns[*index]) || is_mostly(rows, *index, is_time_of_day)
+        };
+        let labels: Vec<usize> = fields.iter().copied().filter(is_label).collect();
+        let ids = fields.iter().copied().filter(is_id);
+        // A time of day that is not yet a part of the time must not make other columns look necessary.
+        key.extend(fields.iter().copied().filter(is_clock));
 
-        // Rows with the same time and tags would overwrite each other, so look for a column that tells them apart.
-        if has_time && !is_unique(&key) {
-            let is_id = |index: &usize| repeats(*index) && cells(rows, *index).all(is_digits);
-            let ids = fields.iter().copied().filter(is_id);
-            let mut candidates = labels.iter().copied().chain(ids);
-            tags.extend(candidates.find(|index| is_unique(&[key.as_slice(), &[*index]].concat())));
+        // A few rows with the same time are a repeated hour or a correction, and no second series.
+        let mut tags = Vec::new();
+        let mut doubtful = labels.clone();
+        let mut distinct = count_distinct(rows, &key);
+        for index in labels.iter().copied().chain(ids).filter(|_| has_time) {
+            let with_column = count_distinct(rows, &[key.as_slice(), &[index]].concat());
+            // A point needs a field.
+            if with_column * 2 > distinct * 3
+                && tags.len() + 1 < fields.len()
+                && !sample.is_unique_text(index)
+            {
+                distinct = with_column;
+                key.push(index);
+                tags.push(index);
+            } else if (with_column - distinct) * 10 >= rows.len() && !doubtful.contains(&index) {
+                doubtful.push(index);
+            }
         }
 
-        // A point needs a field.
-        if tags.len() == fields.len() {
-            tags.pop();
-        }
-
+        let is_undecided = |index: &usize| {
+            !tags.contains(index) && fields.len() > 1 && !sample.is_unique_text(*index)
+        };
+        self.undecided = names(
+            columns,
+            &doubtful
+                .into_iter()
+                .filter(is_undecided)
+                .collect::<Vec<usize>>(),
+        );
         tags.sort_unstable();
         self.tags = Some(names(columns, &tags));
     }
@@ -173,7 +163,7 @@ pub(super) fn is_label_column(rows: &[Vec<String>], index: usize, options: &CsvO
 /// Returns true if the text is a time in one of the formats that an import detects.
 pub(super) fn is_time(text: &str) -> bool {
     let text = &with_plain_spaces(text);
-    TimeFormat::detectable(None)
+    TimeFormat::detectable(None, EPOCH_FROM_1900)
         .iter()
         .any(|format| format.is_supported_by(text, &format.parse(text, TimeZoneSpec::UTC)))
 }
@@ -189,23 +179,6 @@ pub(super) fn is_time_of_day(text: &str) -> bool {
     })
 }
 
-/// Accepts `Start Time` and `Time (UTC)`, but not `Sunrise time` or `Laufzeit`, which may be values.
-pub(super) fn has_clock_name(column: &CsvColumn) -> bool {
-    let letters: String = column
-        .name
-        .to_lowercase()
-        .chars()
-        .take_while(|symbol| !matches!(symbol, '(' | '['))
-        .filter(|symbol| symbol.is_alphabetic())
-        .collect();
-    CLOCK_NAMES.contains(&letters.as_str())
-}
-
-pub(super) fn has_time_word(column: &CsvColumn) -> bool {
-    let name = column.name.to_lowercase();
-    name == "ts" || TIME_WORDS.iter().any(|word| name.contains(word))
-}
-
 /// The columns `year`, `month`, `day` and so on, unless another column is already the time.
 fn time_from_parts(columns: &[CsvColumn]) -> Option<Vec<usize>> {
     let find = |part: &&str| {
@@ -218,46 +191,26 @@ fn time_from_parts(columns: &[CsvColumn]) -> Option<Vec<usize>> {
     (indexes.len() >= 3 && !has_time).then_some(indexes)
 }
 
-/// The column that is most likely the time, followed by the column with its time of day if there is one.
-pub(super) fn time_from_values(columns: &[CsvColumn], rows: &[Vec<String>]) -> Vec<usize> {
+/// The only column that may be the time, followed by its time of day if one column is called so.
+fn time_from_values(sample: &TableSample) -> Vec<usize> {
+    let TableSample { columns, rows, .. } = sample;
     // A column that is called `time` may have only the time of day.
-    let fields = || {
-        (0..columns.len())
-            .filter(|index| matches!(columns[*index].role, ColumnRole::Field | ColumnRole::Time))
-    };
-    let is_timestamp = |index: &usize| {
-        (*index == 0 || has_time_word(&columns[*index])) && is_mostly(rows, *index, is_time)
-    };
-    let date = (0..columns.len())
-        .find(|index| {
-            columns[*index].role == ColumnRole::Time && !is_mostly(rows, *index, is_time_of_day)
-        })
-        .or_else(|| {
-            let named =
-                fields().filter(|index| is_time_name(&columns[*index].name) && is_timestamp(index));
-            // Of a date and a timestamp, take the finer one.
-            named.max_by_key(|index| {
-                (
-                    count_distinct(rows, &[*index]),
-                    columns[*index].name == "time",
-                )
-            })
-        })
-        .or_else(|| fields().find(|index| is_mostly(rows, *index, is_date)))
-        .or_else(|| fields().find(is_timestamp));
-    let Some(date) = date else {
+    let is_clock = |index: &usize| is_mostly(rows, *index, is_time_of_day);
+    let given = (0..columns.len())
+        .find(|index| columns[*index].role == ColumnRole::Time && !is_clock(index));
+    let mut time = given.map_or_else(|| candidates(sample, is_date), |index| vec![index]);
+    let [date] = time[..] else {
         return Vec::new();
     };
-    if cells(rows, date).any(|cell| cell.contains(':')) {
-        return vec![date];
+
+    let clocks: Vec<usize> = (0..columns.len()).filter(is_clock).collect();
+    if let [clock] = clocks[..]
+        && has_clock_name(&columns[clock])
+        && !cells(rows, date).any(|cell| cell.contains(':'))
+    {
+        time.push(clock);
     }
-    // A time of day beside unique dates may be a value, such as the time of sunrise.
-    let has_repeated_dates = count_distinct(rows, &[date]) < rows.len();
-    let time_of_day = fields().find(|index| {
-        (has_repeated_dates || has_time_word(&columns[*index]))
-            && is_mostly(rows, *index, is_time_of_day)
-    });
-    std::iter::once(date).chain(time_of_day).collect()
+    time
 }
 
 /// Appends the columns that hold AM or PM and the UTC offset to the time columns.
@@ -271,7 +224,9 @@ pub(super) fn with_qualifiers(
         parts.join(" ")
     };
     let times: Vec<String> = rows.iter().map(join).collect();
-    for qualifier in [TimeQualifier::AmPm, TimeQualifier::Offset] {
+    let is_utc = time.iter().any(|index| names_utc(&columns[*index].name));
+    let offset = (!is_utc).then_some(TimeQualifier::Offset);
+    for qualifier in [TimeQualifier::AmPm].into_iter().chain(offset) {
         time.extend((0..columns.len()).find(|index| {
             let cells = times
                 .iter()

@@ -1,12 +1,11 @@
 //! The first pass over a file: examines every row to determine how times, numbers and fields are written.
 
-use super::error::excerpt;
+use super::error::{excerpt, list_columns};
 use super::fields::{FieldCache, FieldProfile, FieldProfiles};
-use super::number::normalize_accounting;
 use super::row_buffer::{FieldCell, RowBuffer};
 use super::row_reader::{ImportNotes, RowKind, RowReader};
-use super::suggest::is_time_of_day;
-use super::table::ColumnRole;
+use super::suggest::{is_date, is_time_of_day};
+use super::table::{ColumnRole, CsvColumn};
 use super::time::{QualifierCheck, TimeDetector, TimeParser, TimeZoneSpec, Timeline};
 use super::{CsvError, CsvOptions, RowError};
 
@@ -24,6 +23,10 @@ pub(super) struct FileSurvey {
     /// time is missing.
     pub(super) skips_units: bool,
     pub(super) notes: ImportNotes,
+    /// The questions about times that can be read, but probably not as they are meant.
+    pub(super) doubts: Vec<CsvError>,
+    /// The columns of the last table.
+    pub(super) columns: Vec<CsvColumn>,
 }
 
 /// Collects the field profiles during the first pass.
@@ -71,12 +74,12 @@ impl FileSurvey {
             return Err(CsvError::NoValidRow { line, error });
         }
 
-        let (time_parser, timeline) = detector.finish(reader.row.table.time_name())?;
+        let (time_parser, mut timeline) = detector.finish(reader.row.table.time_name())?;
         if fields.profiles.is_empty() {
             return Err(CsvError::NoRows);
         }
 
-        let zone_note = qualifiers.finish()?;
+        let zone_doubt = qualifiers.finish(timeline.lacks_zone == Some(true))?;
         if !reader.has_declared_tags {
             check_untyped_text(&fields)?;
         }
@@ -95,11 +98,17 @@ impl FileSurvey {
             .0
             .into_iter()
             .filter(|_| skips_units)
-            .chain(zone_note)
             .chain(timeline.note.clone())
             .for_each(|note| notes.add(note));
 
         Ok(Self {
+            doubts: timeline
+                .doubt
+                .take()
+                .into_iter()
+                .chain(zone_doubt)
+                .collect(),
+            columns: reader.row.table.columns.clone(),
             rows,
             time_parser,
             timeline,
@@ -217,7 +226,7 @@ fn check_option_names(reader: &RowReader<'_>, fields: &FieldProfiles) -> Result<
         Some((option, name)) => Err(CsvError::UnknownColumn {
             option,
             name: (*name).to_string(),
-            columns: reader.row.table.names().join(", "),
+            columns: list_columns(&reader.row.table.names()),
         }),
         None => Ok(()),
     }
@@ -226,28 +235,24 @@ fn check_option_names(reader: &RowReader<'_>, fields: &FieldProfiles) -> Result<
 /// Fails if a text column may be a tag. If it were stored as a field, rows of different series would overwrite each
 /// other.
 fn check_untyped_text(fields: &FieldProfiles) -> Result<(), CsvError> {
-    for field in &fields.profiles {
-        let Some(text) = field.untyped_text() else {
-            continue;
-        };
+    // Numbers with a unit get a question of their own.
+    let mut texts = fields
+        .profiles
+        .iter()
+        .filter(|field| field.number_with_sign().is_none());
+    let Some((column, cell)) =
+        texts.find_map(|field| Some((field.name.clone(), field.untyped_text()?.clone())))
+    else {
+        return Ok(());
+    };
 
-        let column = field.name.clone();
-        return Err(match field.number_with_sign() {
-            Some(cell) if normalize_accounting(&cell.value).is_none() => CsvError::UnitOrText {
-                column,
-                cell: cell.clone(),
-            },
-            // The usual advice would make a series of each time of day.
-            _ if is_time_of_day(&text.value) => CsvError::TimeOfDayOrField {
-                column,
-                cell: text.clone(),
-                time: None,
-            },
-            _ => CsvError::TagOrField {
-                column,
-                cell: text.clone(),
-            },
+    // The usual advice would make a series of each time.
+    if is_time_of_day(&cell.value) || is_date(&cell.value) {
+        return Err(CsvError::TimeOrField {
+            column,
+            cell,
+            time: None,
         });
     }
-    Ok(())
+    Err(CsvError::TagOrField { column, cell })
 }

@@ -5,6 +5,7 @@ use std::collections::{HashMap, HashSet};
 
 use points::FieldType;
 
+use super::error::list_columns;
 use super::time::TimeFormat;
 use super::value::CellSyntax;
 use super::{CsvDialect, CsvError, CsvOptions};
@@ -138,14 +139,14 @@ impl CsvTable {
         let names = assign_unique_names(&mut columns);
 
         let time_indexes = find_time_columns(&columns, &names, options)?;
-        if let Some(index) = time_indexes.iter().find(|index| {
-            original_names
-                .iter()
-                .filter(|name| !name.is_empty() && **name == original_names[**index])
-                .count()
-                > 1
-        }) {
-            return Err(CsvError::RepeatedTimeColumn(original_names[*index].clone()));
+        let time_name = &original_names[time_indexes[0]];
+        let is_repeated = original_names
+            .iter()
+            .filter(|name| *name == time_name)
+            .count()
+            > 1;
+        if is_repeated && options.time.is_empty() && !time_name.is_empty() {
+            return Err(CsvError::RepeatedTimeColumn(time_name.clone()));
         }
 
         for (index, column) in columns.iter_mut().enumerate() {
@@ -316,7 +317,7 @@ pub(super) fn with_plain_spaces(text: &str) -> Cow<'_, str> {
 
 /// Finds the column that an option names. The match ignores case and the kind of spaces, unless several column names
 /// differ only in that.
-pub(super) fn find_column(names: &[String], target: &str) -> Option<usize> {
+pub(crate) fn find_column(names: &[String], target: &str) -> Option<usize> {
     let target = target.trim();
     let only_match = |simplify: fn(&str) -> String| {
         let target = simplify(target);
@@ -333,7 +334,7 @@ pub(super) fn find_column(names: &[String], target: &str) -> Option<usize> {
 }
 
 /// The key and the value, if an item of the option `tags` has the form `key=value`.
-pub(super) fn constant_tag(item: &str) -> Option<(&str, &str)> {
+pub(crate) fn constant_tag(item: &str) -> Option<(&str, &str)> {
     let (key, value) = item.split_once('=')?;
     Some((key.trim(), value.trim())).filter(|(key, value)| !key.is_empty() && !value.is_empty())
 }
@@ -376,7 +377,7 @@ fn find_time_columns(
             find_column(names, name).ok_or_else(|| CsvError::UnknownColumn {
                 option: "time",
                 name: name.clone(),
-                columns: names.join(", "),
+                columns: list_columns(names),
             })
         };
         return options.time.iter().map(find).collect();
@@ -395,7 +396,7 @@ fn find_time_columns(
         Ok(indexes)
     } else {
         Err(CsvError::NoTimeColumn {
-            columns: names.join(", "),
+            columns: list_columns(names),
         })
     }
 }
@@ -491,7 +492,7 @@ fn parse_template(mut template: &str, names: &[String]) -> Result<Vec<TemplatePa
     {
         let index = find_column(names, name).ok_or_else(|| CsvError::UnknownPlaceholder {
             name: name.to_string(),
-            columns: names.join(", "),
+            columns: list_columns(names),
         })?;
         parts.extend([
             TemplatePart::Text(text.to_string()),

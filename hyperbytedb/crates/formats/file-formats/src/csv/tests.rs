@@ -8,6 +8,7 @@ mod round_trip;
 mod split_times;
 mod surprises;
 mod tables;
+mod time_columns;
 mod times;
 mod units;
 
@@ -38,7 +39,10 @@ fn import_bytes(
     options: &CsvOptions,
 ) -> Result<ImportResult, CsvError> {
     let open = || Ok(Box::new(BufReader::new(TextReader::new(file, encoding)?)) as CsvSource<'_>);
-    let plan = CsvPlan::new(&open, options)?;
+    let mut plan = CsvPlan::new(&open, options)?;
+    if let Some(doubt) = plan.take_doubts().into_iter().next() {
+        return Err(doubt);
+    }
     let mut points = plan.points(open()?)?;
     let (mut lines, mut rejected) = (Vec::new(), Vec::new());
     while let Some((line, result)) = points

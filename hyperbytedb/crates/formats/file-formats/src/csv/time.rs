@@ -11,27 +11,30 @@ mod repeated_hours;
 mod year_first;
 mod zone;
 
-use chrono::DateTime;
+use chrono::{DateTime, Datelike, Utc};
 use points::calendar::{DAY_NS, HOUR_NS};
 
 use super::CsvError;
 use super::number::is_digits;
 use super::table::with_plain_spaces;
-pub(super) use date::DateOrder;
+pub(crate) use date::DateOrder;
 use date::{parse_compact, parse_date_time};
 pub(super) use detection::{TimeDetector, TimeParser, Timeline};
-pub(super) use pattern::TimePattern;
+pub(crate) use pattern::TimePattern;
 pub(super) use period::period_start;
-pub(super) use qualifiers::{QualifierCheck, TimeQualifier};
-pub(super) use repeated_hours::RepeatedHours;
+pub(crate) use qualifiers::zone_in_header;
+pub(super) use qualifiers::{QualifierCheck, TimeQualifier, names_utc};
+pub(crate) use repeated_hours::RepeatedHours;
 pub use repeated_hours::TimeOccurrence;
-pub(super) use zone::{ParsedTime, TimeError, TimeZoneSpec};
+pub(crate) use zone::{ParsedTime, TimeError, TimeZoneSpec};
 
 pub(super) const SECOND: i64 = 1_000_000_000;
 /// The years 1990 to 2100. A given number falls into this range for at most one time unit.
 const PLAUSIBLE_TIMES: std::ops::Range<i64> = 631_152_000 * SECOND..4_102_444_800 * SECOND;
-/// The serial number of 1970-01-01 in spreadsheets.
-const DAYS_BEFORE_1970: i64 = 25_569;
+/// The serial numbers of 1970-01-01 in the two systems of spreadsheets, and as a modified Julian date.
+pub(crate) const EPOCH_FROM_1900: i64 = 25_569;
+pub(crate) const EPOCH_FROM_1904: i64 = 24_107;
+const JULIAN_EPOCH: i64 = 40_587;
 const UNITS: [(&str, i64); 8] = [
     ("s", SECOND),
     ("ms", 1_000_000),
@@ -45,13 +48,17 @@ const UNITS: [(&str, i64); 8] = [
 
 /// A time format.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum TimeFormat {
+pub(crate) enum TimeFormat {
     /// A Unix timestamp in units of this many nanoseconds.
     Unix(i64),
-    /// A spreadsheet's serial number, in days.
-    SpreadsheetDays,
+    /// Seconds since 1904.
+    LabView,
+    /// A serial number in days, in which 1970-01-01 has this number.
+    Days(i64),
     /// A date with an optional time of day, in any common notation.
     Date(DateOrder),
+    /// Like `Date`, but a year of two digits is never later than the given one.
+    PastDate(DateOrder, i32),
     /// `YYYYMMDDhh`, with optional minutes and seconds.
     Compact,
     /// `YYMMDDhhmm`, with optional seconds. Detection never selects this format, since the day could just as well come
@@ -63,7 +70,7 @@ pub(super) enum TimeFormat {
 }
 
 /// Parses the `precision` option and returns its unit in nanoseconds.
-pub(super) fn parse_precision(name: &str) -> Result<i64, CsvError> {
+pub(crate) fn parse_precision(name: &str) -> Result<i64, CsvError> {
     let unit = UNITS
         .iter()
         .find(|(unit, _)| unit.eq_ignore_ascii_case(name));
@@ -73,13 +80,18 @@ pub(super) fn parse_precision(name: &str) -> Result<i64, CsvError> {
 }
 
 impl TimeFormat {
-    /// Parses the `time_format` option.
-    pub(super) fn from_option(text: &str) -> Result<Self, CsvError> {
+    /// Parses the `time_format` option. `epoch` is that of a spreadsheet's dates.
+    pub(crate) fn from_option(text: &str, epoch: i64) -> Result<Self, CsvError> {
         if let Ok(unit) = parse_precision(text) {
             return Ok(Self::Unix(unit));
         }
         Ok(match text.to_ascii_lowercase().as_str() {
-            "days" => Self::SpreadsheetDays,
+            "days" => Self::Days(epoch),
+            "mjd" => Self::Days(JULIAN_EPOCH),
+            "labview" => Self::LabView,
+            "ymd-past" => Self::PastDate(DateOrder::Ymd, Utc::now().year()),
+            "dmy-past" => Self::PastDate(DateOrder::Dmy, Utc::now().year()),
+            "mdy-past" => Self::PastDate(DateOrder::Mdy, Utc::now().year()),
             "ymd" | "iso" | "rfc3339" => Self::Date(DateOrder::Ymd),
             "dmy" => Self::Date(DateOrder::Dmy),
             "mdy" => Self::Date(DateOrder::Mdy),
@@ -94,14 +106,14 @@ impl TimeFormat {
     }
 
     /// The formats that are detected without an option. `unit` is the unit of numbers, if known.
-    pub(super) fn detectable(unit: Option<i64>) -> Vec<Self> {
+    pub(super) fn detectable(unit: Option<i64>, epoch: i64) -> Vec<Self> {
         let orders = [DateOrder::Ymd, DateOrder::Dmy, DateOrder::Mdy];
         let mut formats = orders.map(Self::Date).to_vec();
         match unit {
             Some(unit) => formats.push(Self::Unix(unit)),
             None => {
                 formats.extend(UNITS[..4].iter().map(|(_, unit)| Self::Unix(*unit)));
-                formats.extend([Self::SpreadsheetDays, Self::Compact, Self::CompactShortYear]);
+                formats.extend([Self::Days(epoch), Self::Compact, Self::CompactShortYear]);
             }
         }
         formats
@@ -114,18 +126,19 @@ impl TimeFormat {
                 .iter()
                 .find(|(_, candidate)| candidate == unit)
                 .map_or("ns", |(name, _)| name),
-            Self::SpreadsheetDays => "days",
+            Self::Days(_) => "days",
             Self::Date(DateOrder::Ymd) => "ymd",
             Self::Date(DateOrder::Dmy) => "dmy",
             Self::Date(DateOrder::Mdy) => "mdy",
             Self::Compact => &"%Y%m%d%H%M%S"[..example.len().clamp(10, 14) - 2],
             Self::CompactShortYear => &"%y%m%d%H%M%S"[..example.len().clamp(10, 12)],
-            Self::Pattern(_) => "PATTERN",
+            // These are never detected, so no message proposes them by this name.
+            Self::LabView | Self::PastDate(..) | Self::Pattern(_) => "PATTERN",
         }
     }
 
     /// Parses a time. `zone` applies if the text does not name one.
-    pub(super) fn parse(&self, text: &str, zone: TimeZoneSpec) -> Result<ParsedTime, TimeError> {
+    pub(crate) fn parse(&self, text: &str, zone: TimeZoneSpec) -> Result<ParsedTime, TimeError> {
         let parsed = match self {
             Self::Unix(unit) => {
                 return parse_scaled(text, *unit)
@@ -136,7 +149,21 @@ impl TimeFormat {
                 Some(time) => return Ok(ParsedTime::Exact(time)),
                 None => parse_date_time(text, DateOrder::Ymd),
             },
-            Self::SpreadsheetDays => spreadsheet_time(text).map(|local| (local, None)),
+            Self::LabView => {
+                return parse_scaled(text, SECOND)
+                    .and_then(|time| time.checked_sub(EPOCH_FROM_1904 * DAY_NS))
+                    .map(ParsedTime::Exact)
+                    .ok_or(TimeError::Unreadable);
+            }
+            Self::Days(epoch) => serial_time(text, *epoch).map(|local| (local, None)),
+            Self::PastDate(order, last_year) => {
+                parse_date_time(text, *order).and_then(|(local, suffix)| {
+                    let is_last_century =
+                        local.year() > *last_year && has_short_year(text, local.year());
+                    let years_back = if is_last_century { 100 } else { 0 };
+                    Some((local.with_year(local.year() - years_back)?, suffix))
+                })
+            }
             Self::Date(order) => parse_date_time(text, *order),
             Self::Compact => parse_compact(text).map(|local| (local, None)),
             Self::CompactShortYear if text.len() >= 10 => {
@@ -158,9 +185,7 @@ impl TimeFormat {
     ) -> bool {
         match (self, parsed) {
             (_, Err(TimeError::Unreadable)) => false,
-            (Self::Unix(_) | Self::SpreadsheetDays, Ok(time)) => {
-                PLAUSIBLE_TIMES.contains(&time.earliest())
-            }
+            (Self::Unix(_) | Self::Days(_), Ok(time)) => PLAUSIBLE_TIMES.contains(&time.earliest()),
             // By convention, dates with dots start with the day or with a four-digit year.
             (Self::Date(order), _) if *order != DateOrder::Dmy => {
                 let digits = text.bytes().take_while(u8::is_ascii_digit).count();
@@ -182,8 +207,13 @@ pub fn plausible_coarse_unit(text: &str) -> Option<&'static str> {
         .map(|(name, _)| *name)
 }
 
-fn spreadsheet_time(text: &str) -> Option<chrono::NaiveDateTime> {
-    let time = parse_scaled(text, DAY_NS)?.checked_sub(DAYS_BEFORE_1970 * DAY_NS)?;
+/// Returns true if a date that was read as one of `year` does not spell out that year.
+fn has_short_year(text: &str, year: i32) -> bool {
+    !text.contains(&year.to_string())
+}
+
+fn serial_time(text: &str, epoch: i64) -> Option<chrono::NaiveDateTime> {
+    let time = parse_scaled(text, DAY_NS)?.checked_sub(epoch * DAY_NS)?;
     // The fraction of a serial number is accurate to milliseconds only.
     DateTime::from_timestamp_millis((time + 500_000).div_euclid(1_000_000))
         .map(|time| time.naive_utc())

@@ -1,14 +1,11 @@
 //! Writes the value of a cell in the notation that [`crate::csv::SheetShape`] describes.
 
 use calamine::{DataRef, ExcelDateTime};
-use chrono::{DateTime, NaiveTime, Timelike};
+use chrono::{DateTime, NaiveDateTime, NaiveTime, SubsecRound};
 
-use crate::csv::ERROR_CELL;
+use crate::csv::{EPOCH_FROM_1900, ERROR_CELL};
 
 pub(super) const DAY_MS: i64 = 86_400_000;
-/// The serial numbers of 1970-01-01 in the two systems of dates.
-pub(super) const EPOCH_FROM_1900: i64 = 25_569;
-pub(super) const EPOCH_FROM_1904: i64 = 24_107;
 /// The serial number of 1900-02-29, which did not exist.
 const FALSE_LEAP_DAY: i64 = 60;
 /// That of the year 10000, which a spreadsheet cannot show.
@@ -29,7 +26,7 @@ impl CellCount {
     }
 
     /// A name such as `B4`.
-    pub(super) fn first_name(&self) -> Option<String> {
+    fn first_name(&self) -> Option<String> {
         let (row, column) = self.first?;
         let mut name = (u64::from(row) + 1).to_string();
         for rest in std::iter::successors(Some(column), |rest| (rest / 26).checked_sub(1)) {
@@ -56,7 +53,8 @@ pub(super) fn is_error(value: &DataRef<'_>) -> bool {
     }
 }
 
-pub(super) fn format_cell(value: &DataRef<'_>, counts_from_1904: bool) -> String {
+/// `epoch` is the serial number of 1970-01-01.
+pub(super) fn format_cell(value: &DataRef<'_>, epoch: i64) -> String {
     if is_error(value) {
         return ERROR_CELL.to_string();
     }
@@ -66,10 +64,11 @@ pub(super) fn format_cell(value: &DataRef<'_>, counts_from_1904: bool) -> String
         DataRef::Float(number) => number.to_string(),
         DataRef::Bool(value) => quote(&value.to_string()),
         DataRef::SharedString(text) => quote(text),
-        DataRef::String(text) | DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => {
-            quote(text)
+        DataRef::String(text) => quote(text),
+        DataRef::DateTimeIso(text) | DataRef::DurationIso(text) => {
+            quote(format_iso(text).as_ref().unwrap_or(text))
         }
-        DataRef::DateTime(time) => match format_time(time, counts_from_1904) {
+        DataRef::DateTime(time) => match format_time(time, epoch) {
             Some(text) => quote(&text),
             None => time.as_f64().to_string(),
         },
@@ -88,31 +87,56 @@ pub(super) fn quote(text: &str) -> String {
 }
 
 /// `None` for a number that is no date, although its cell has the format of one.
-fn format_time(time: &ExcelDateTime, counts_from_1904: bool) -> Option<String> {
+pub(super) fn serial_ms(time: &ExcelDateTime) -> Option<i64> {
     let serial = time.as_f64();
-    if serial.abs() >= MAX_SERIAL {
-        return None;
-    }
+    (serial.abs() < MAX_SERIAL).then(|| (serial * DAY_MS as f64).round() as i64)
+}
 
-    let serial_ms = (serial * DAY_MS as f64).round() as i64;
+fn format_time(time: &ExcelDateTime, epoch: i64) -> Option<String> {
+    let serial_ms = serial_ms(time)?;
     // A whole day is 24:00, with which the last period of a day ends.
     if time.is_duration() || serial_ms <= DAY_MS {
         return Some(format_duration(serial_ms));
     }
 
-    let epoch = if counts_from_1904 {
-        EPOCH_FROM_1904
-    } else {
-        EPOCH_FROM_1900 - i64::from(serial_ms < FALSE_LEAP_DAY * DAY_MS)
-    };
-    let local = DateTime::from_timestamp_millis(serial_ms - epoch * DAY_MS)?.naive_utc();
+    let epoch = epoch - i64::from(epoch == EPOCH_FROM_1900 && serial_ms < FALSE_LEAP_DAY * DAY_MS);
+    let local = DateTime::from_timestamp_millis(serial_ms - epoch * DAY_MS)?;
+    Some(format_local(local.naive_utc()))
+}
 
-    // A date without a time can be combined with a column that has the time of day.
-    if local.time() == NaiveTime::MIN {
-        return Some(local.date().to_string());
+/// Excel's strict format writes a time as a text, with all the noise of its float. `None` for a text that needs no
+/// rounding, such as a date or a time with an offset.
+fn format_iso(text: &str) -> Option<String> {
+    if let Ok(local) = text.parse::<NaiveDateTime>() {
+        return Some(format_local(local.round_subsecs(3)));
     }
-    let time_ms = i64::from(local.num_seconds_from_midnight()) * 1000 + serial_ms % 1000;
-    Some(format!("{} {}", local.date(), format_duration(time_ms)))
+
+    let length_us = match text.parse::<NaiveTime>() {
+        Ok(clock) => (clock - NaiveTime::MIN).num_microseconds()?,
+        Err(_) => {
+            // The parser of durations takes only nine digits of a second.
+            let (whole, fraction) = text
+                .strip_suffix('S')?
+                .split_once('.')
+                .unwrap_or((&text[..text.len() - 1], "0"));
+            let span: jiff::Span = format!("{whole}.{fraction:.9}S").parse().ok()?;
+            let length = span
+                .to_duration(jiff::SpanRelativeTo::days_are_24_hours())
+                .ok()?;
+            length.as_micros().try_into().ok()?
+        }
+    };
+    Some(format_duration(
+        length_us.checked_add(500)?.div_euclid(1000),
+    ))
+}
+
+/// A date without a time can be combined with a column that has the time of day.
+fn format_local(local: NaiveDateTime) -> String {
+    match (local.time() - NaiveTime::MIN).num_milliseconds() {
+        0 => local.date().to_string(),
+        time_ms => format!("{} {}", local.date(), format_duration(time_ms)),
+    }
 }
 
 pub(super) fn format_duration(length_ms: i64) -> String {

@@ -1,57 +1,99 @@
 //! Finds the formulas that no spreadsheet has calculated, as in a workbook that a program has written.
+//!
+//! The workbook's flags prove nothing, since a spreadsheet may remove them and keep the placeholders.
 
 use calamine::DataRef;
 
-use super::cell::CellCount;
-use super::package::Calculation;
-use super::{RECALCULATE, Workbook, WorkbookError};
+use super::doubts::{Cause, CellsByColumn, SheetDoubt};
+use super::limits::MAX_COLUMNS;
+use super::{Workbook, WorkbookError};
+use crate::csv::is_number_or_time;
 
-/// Returns a note if formulas have no result, or may have a placeholder for one. Fails if they surely have.
+/// No number or time is longer.
+const MAX_VALUE_BYTES: usize = 100;
+
+#[derive(Default)]
+struct Formulas {
+    without_result: CellsByColumn,
+    zeros: CellsByColumn,
+    other_results: CellsByColumn,
+    typed_numbers: CellsByColumn,
+}
+
+impl Formulas {
+    fn add(&mut self, position: (u32, u32), cause: Option<Cause>) {
+        match cause {
+            Some(Cause::NoResult) => self.without_result.add(position),
+            Some(_) => self.zeros.add(position),
+            None => self.other_results.add(position),
+        }
+    }
+}
+
+/// Judges the formulas in the rows that have a number or a time of their own. The others are titles and totals.
 pub(super) fn check(
     workbook: &mut Workbook,
     sheet: &str,
-    calculation: Calculation,
-) -> Result<Option<String>, WorkbookError> {
-    let mut without_result = CellCount::default();
-    let mut zeros = CellCount::default();
-    let mut has_other_result = false;
+) -> Result<Vec<SheetDoubt>, WorkbookError> {
+    let mut formulas = Formulas::default();
+    // The formulas of the current row, while it is unknown whether that has data.
+    let mut pending = Vec::new();
+    let mut current_row = None;
+    let mut has_data = false;
 
     let mut cells = workbook.worksheet_cells_reader(sheet)?;
     while let Some(cell) = cells.next_cell_with_formula_metadata()? {
-        match cell.value {
-            _ if cell.formula.is_none() => {}
-            DataRef::Empty => without_result.add(cell.pos),
-            DataRef::Int(0) | DataRef::Float(0.0) => zeros.add(cell.pos),
-            DataRef::DateTime(time) if time.as_f64() == 0.0 => zeros.add(cell.pos),
-            _ => has_other_result = true,
+        if current_row.replace(cell.pos.0) != Some(cell.pos.0) {
+            pending.clear();
+            has_data = false;
+        }
+
+        let cause = match &cell.value {
+            _ if cell.formula.is_none() => None,
+            DataRef::Empty => Some(Cause::NoResult),
+            DataRef::Int(0) | DataRef::Float(0.0) => Some(Cause::OnlyZeros),
+            DataRef::DateTime(time) if time.as_f64() == 0.0 => Some(Cause::OnlyZeros),
+            _ => None,
+        };
+        if cell.formula.is_some() && pending.len() < MAX_COLUMNS as usize {
+            pending.push((cell.pos, cause));
+        }
+
+        if cell.formula.is_none() && matches!(cell.value, DataRef::Int(_) | DataRef::Float(_)) {
+            formulas.typed_numbers.add(cell.pos);
+        }
+
+        // A calculated date makes a row of data too, but a calculated sum does not.
+        has_data = has_data
+            || match &cell.value {
+                DataRef::Int(_) | DataRef::Float(_) => cell.formula.is_none(),
+                DataRef::DateTime(_) | DataRef::DateTimeIso(_) => cause.is_none(),
+                DataRef::String(text) => is_value(text),
+                DataRef::SharedString(text) => is_value(text),
+                _ => false,
+            };
+        if has_data {
+            for (position, cause) in pending.drain(..) {
+                formulas.add(position, cause);
+            }
         }
     }
 
-    if let Some(example) = zeros.first_name()
-        && calculation == Calculation::OnLoad
-        && !has_other_result
-    {
-        return Err(WorkbookError::Uncalculated(example));
-    }
+    let zeros = formulas.zeros.doubts(Cause::OnlyZeros);
+    let zeros = zeros.filter(|doubt| {
+        // In a sheet that has been calculated, a formula among typed numbers is a correction by hand.
+        let is_by_hand =
+            formulas.typed_numbers.has_column(doubt.column) && !formulas.other_results.is_empty();
+        !is_by_hand && !formulas.other_results.has_column(doubt.column)
+    });
+    Ok(formulas
+        .without_result
+        .doubts(Cause::NoResult)
+        .chain(zeros)
+        .collect())
+}
 
-    let may_have_placeholders = match calculation {
-        Calculation::OnChange => false,
-        Calculation::OnLoad => true,
-        Calculation::Manual => !has_other_result,
-    };
-    let placeholders = zeros
-        .describe()
-        .filter(|_| may_have_placeholders)
-        .map(|cells| format!("a formula that holds 0 may never have been calculated ({cells})"));
-    let missing = without_result
-        .describe()
-        .map(|cells| format!("a formula without a stored result counts as missing ({cells})"));
-
-    let findings: Vec<String> = missing.into_iter().chain(placeholders).collect();
-    Ok((!findings.is_empty()).then(|| {
-        format!(
-            "{}; to get the results, {RECALCULATE}",
-            findings.join(", and ")
-        )
-    }))
+/// Many cells can share one long text, and no limit would count the work of examining it again for each.
+fn is_value(text: &str) -> bool {
+    text.len() <= MAX_VALUE_BYTES && is_number_or_time(text.trim())
 }

@@ -35,7 +35,7 @@ impl WorkbookLimits {
         advice: "copy the table into a workbook of its own, divide it, or save it as CSV",
     };
 
-    pub const UPLOAD: Self = Self {
+    pub(super) const UPLOAD: Self = Self {
         unpacked_bytes: 256 * MIB,
         string_bytes: 16 * MIB,
         definition_bytes: 64 * MIB,
@@ -43,6 +43,18 @@ impl WorkbookLimits {
         cells: 10_000_000,
         advice: "use `hyperbytedb import`, which takes larger workbooks, or save the table as CSV",
     };
+
+    /// The limits on a node that lets a request's body expand to `body_bytes`.
+    #[must_use]
+    pub fn for_upload(body_bytes: u64) -> Self {
+        let most = Self::UPLOAD;
+        Self {
+            string_bytes: most.string_bytes.min(body_bytes),
+            definition_bytes: most.definition_bytes.min(body_bytes.saturating_mul(4)),
+            csv_bytes: most.csv_bytes.min(body_bytes),
+            ..most
+        }
+    }
 
     /// Fails with `excess` if `amount` is more than `limit`.
     pub(super) fn check(

@@ -1,13 +1,14 @@
 //! Gives each row of a merged range the value that only the range's first cell holds.
 //!
-//! Titles, headers and remarks are merged too, and must not be repeated. So a range is filled only from a row of data, and
-//! only into rows of data, which are those with a number or a time.
+//! Titles, headers and remarks are merged too, and must not be repeated. So a range is filled only into rows of data, which
+//! are those with a number or a time, and not if it begins among the names of a header.
 
 use std::collections::BTreeMap;
 
 use calamine::Dimensions;
 
 use super::cell::CellCount;
+use super::doubts::{Cause, CellsByColumn, SheetDoubt};
 use crate::csv::is_number_or_time;
 
 /// The cells of a row as CSV, with their columns, in order.
@@ -18,15 +19,15 @@ pub(super) struct MergedCells {
     ranges: Vec<Dimensions>,
     /// The ranges that have begun, by their columns.
     open: BTreeMap<u32, OpenRange>,
-    filled: CellCount,
-    /// The cells in rows of data whose range has begun in another kind of row.
+    filled: CellsByColumn,
+    /// The cells in rows of data whose range has begun in a header.
     left_empty: CellCount,
 }
 
 struct OpenRange {
     last_row: u32,
     text: String,
-    begins_in_data: bool,
+    is_heading: bool,
     /// Kept, because a long text would otherwise be examined again for each row, and no limit counts that.
     is_data: bool,
 }
@@ -38,7 +39,7 @@ impl MergedCells {
         Self {
             ranges,
             open: BTreeMap::new(),
-            filled: CellCount::default(),
+            filled: CellsByColumn::default(),
             left_empty: CellCount::default(),
         }
     }
@@ -62,7 +63,8 @@ impl MergedCells {
                 self.open.entry(range.start.1).or_insert_with(|| OpenRange {
                     last_row: range.end.0,
                     text: text.to_string(),
-                    begins_in_data: is_row_of_data,
+                    // A text that is alone in its row names the group of rows below it.
+                    is_heading: !is_row_of_data && cells.len() > 1,
                     is_data: is_data(text),
                 });
             }
@@ -80,29 +82,27 @@ impl MergedCells {
                 continue;
             }
 
-            if range.begins_in_data {
-                cells.push((column, range.text.clone()));
-                self.filled.add((row, column));
-            } else {
+            if range.is_heading {
                 self.left_empty.add((row, column));
+                continue;
             }
+            cells.push((column, range.text.clone()));
+            self.filled.add((row, column));
         }
         cells.sort_by_key(|(column, _)| *column);
     }
 
-    pub(super) fn notes(&self) -> impl Iterator<Item = String> {
-        let filled = self.filled.describe().map(|cells| {
-            format!(
-                "the value of merged cells is repeated in each of their rows ({cells}); unmerge them if it must count only once"
-            )
-        });
-        let left_empty = self.left_empty.describe().map(|cells| {
+    pub(super) fn doubts(&self) -> impl Iterator<Item = SheetDoubt> {
+        self.filled.doubts(Cause::MergedNumber)
+    }
+
+    pub(super) fn note(&self) -> Option<String> {
+        self.left_empty.describe().map(|cells| {
             format!(
                 "merged cells that begin in a row without a number or a time count as a heading, and are empty below it \
                  ({cells}); if their text belongs to the points, unmerge them, and enter it in each row"
             )
-        });
-        filled.into_iter().chain(left_empty)
+        })
     }
 }
 

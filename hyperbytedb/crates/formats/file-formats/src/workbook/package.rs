@@ -14,7 +14,7 @@ use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek, SeekFrom, Take, Write};
 
-use quick_xml::events::{BytesStart, Event};
+use quick_xml::events::Event;
 use zip::{ZipArchive, ZipWriter};
 
 use super::{Excess, WorkbookError, WorkbookLimits};
@@ -56,40 +56,16 @@ pub(super) struct CheckedPackage {
 pub(super) struct Features {
     pub(super) has_formulas: bool,
     pub(super) has_merged_cells: bool,
-    pub(super) calculation: Calculation,
-}
-
-/// When a spreadsheet calculates the workbook's formulas.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Calculation {
-    #[default]
-    OnChange,
-    /// Programs that write formulas without calculating them leave that to the spreadsheet.
-    OnLoad,
-    Manual,
 }
 
 impl Features {
-    fn observe(&mut self, name: &str, tag: &BytesStart<'_>) {
+    fn observe(&mut self, name: &str) {
         match name {
             "f" => self.has_formulas = true,
             "mergeCell" => self.has_merged_cells = true,
-            "calcPr" if has_attribute(tag, "fullCalcOnLoad", &["1", "true"]) => {
-                self.calculation = Calculation::OnLoad;
-            }
-            "calcPr" if has_attribute(tag, "calcMode", &["manual"]) => {
-                self.calculation = Calculation::Manual;
-            }
             _ => {}
         }
     }
-}
-
-fn has_attribute(tag: &BytesStart<'_>, name: &str, values: &[&str]) -> bool {
-    matches!(
-        tag.try_get_attribute(name),
-        Ok(Some(attribute)) if values.iter().any(|value| attribute.value == *value)
-    )
 }
 
 impl Read for CheckedPackage {
@@ -325,7 +301,7 @@ impl<'a> PartScanner<'a> {
                             self.usage.unpacked_bytes.saturating_add(declared_bytes),
                         )?;
                     }
-                    self.usage.features.observe(name.as_ref(), &tag);
+                    self.usage.features.observe(name.as_ref());
                     self.open_element(Element::from_name(name.as_ref()), start)?;
                 }
                 Event::End(_) => self.close_element()?,

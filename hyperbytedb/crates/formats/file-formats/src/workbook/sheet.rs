@@ -8,17 +8,21 @@ use super::cell::{format_cell, is_error};
 use super::clocks::Clocks;
 use super::limits::{MAX_COLUMNS, MAX_ROWS};
 use super::merged::{MergedCells, Row};
-use super::{Excess, Workbook, WorkbookError, WorkbookLimits, is_blank};
-use crate::csv::{SheetShape, excerpt};
+use super::{Excess, SheetDoubt, Workbook, WorkbookError, WorkbookLimits, is_blank};
+use crate::csv::{EPOCH_FROM_1900, EPOCH_FROM_1904, SheetShape, excerpt};
 
 /// What the reader of the CSV must know of its sheet.
 #[derive(Debug, Clone)]
 pub struct ConvertedSheet {
+    pub name: String,
+    /// The other sheets that have data, beginning with the next one.
+    pub other_sheets: Vec<String>,
     pub shape: SheetShape,
+    /// The size of the CSV.
+    pub bytes: u64,
     /// Tell the user of the cells that do not simply give their value.
     pub notes: Vec<String>,
-    /// Tells of the formulas without a result, which may also be the cause of a refusal.
-    pub formula_note: Option<String>,
+    pub doubts: Vec<SheetDoubt>,
 }
 
 pub(super) fn write_csv(
@@ -28,7 +32,11 @@ pub(super) fn write_csv(
     limits: &WorkbookLimits,
     csv: &mut dyn Write,
 ) -> Result<ConvertedSheet, WorkbookError> {
-    let counts_from_1904 = workbook.has_1904_epoch();
+    let epoch = if workbook.has_1904_epoch() {
+        EPOCH_FROM_1904
+    } else {
+        EPOCH_FROM_1900
+    };
     let mut writer = SheetWriter {
         csv,
         limits,
@@ -43,7 +51,7 @@ pub(super) fn write_csv(
     };
     let mut error_count = 0_u64;
     let mut first_error = None;
-    let mut clocks = Clocks::find(workbook, name)?;
+    let mut clocks = Clocks::find(workbook, name, epoch)?;
 
     let mut cells = workbook.worksheet_cells_reader(name)?;
     while let Some((cell, style)) = cells.next_cell_with_style_id()? {
@@ -55,7 +63,7 @@ pub(super) fn write_csv(
         let (row, column) = cell.get_position();
         let text = clocks
             .format((row, column), value, style)
-            .unwrap_or_else(|| format_cell(value, counts_from_1904));
+            .unwrap_or_else(|| format_cell(value, epoch));
         writer.add(row, column, text)?;
         if is_error(value) {
             error_count += 1;
@@ -72,15 +80,19 @@ pub(super) fn write_csv(
     });
     let notes = error_note
         .into_iter()
-        .chain(clocks.notes())
-        .chain(writer.merged.notes());
+        .chain(clocks.note())
+        .chain(writer.merged.note());
 
     Ok(ConvertedSheet {
+        name: name.to_string(),
+        other_sheets: Vec::new(),
         shape: SheetShape {
             columns: writer.columns as usize,
+            epoch,
         },
+        bytes: writer.bytes,
         notes: notes.collect(),
-        formula_note: None,
+        doubts: clocks.doubts().chain(writer.merged.doubts()).collect(),
     })
 }
 

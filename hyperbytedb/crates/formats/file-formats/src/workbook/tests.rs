@@ -361,8 +361,6 @@ fn merged_date_and_tag_go_to_all_their_rows_but_a_merged_title_or_header_is_not_
              m,room=attic v=4 {midnight}\nm v=5 {NOON}\n"
         )
     );
-    let (_, sheet) = convert(&book.pack(), None).unwrap();
-    assert!(sheet.notes[0].contains("5 cells, such as A6"), "{sheet:?}");
 }
 
 #[test]
@@ -388,38 +386,152 @@ fn merged_text_that_begins_in_a_row_without_data_is_not_repeated_and_gets_a_note
     );
 }
 
+/// The questions that an import of a workbook would ask.
+fn questions(book: &Book, mut options: CsvOptions, accepted: &[String]) -> String {
+    let (csv, sheet) = convert(&book.pack(), None).unwrap();
+    options.set_sheet(sheet.shape);
+    options.measurement = Some("m".to_string());
+    options.tags.get_or_insert_default();
+
+    let plan = CsvPlan::new(&|| Ok(Box::new(csv.as_slice()) as CsvSource<'_>), &options).unwrap();
+    sheet
+        .doubts
+        .iter()
+        .filter_map(|doubt| doubt.question(&plan, accepted))
+        .collect()
+}
+
+fn book_with_formulas(results: [&str; 2]) -> Book {
+    let formula = |result: &str| format!("<c{result}</c>");
+    let row = |day: f64, result: &str| vec![number(1, day), number(0, 1.0), formula(result)];
+    Book::with_rows(&[
+        ["time", "a", "b"].map(text).to_vec(),
+        row(DAY, results[0]),
+        row(DAY + 1.0, results[1]),
+        vec![
+            text("Total"),
+            formula("><f>SUM(B:B)</f>"),
+            formula("><f>SUM(C:C)</f><v>0</v>"),
+        ],
+    ])
+}
+
 #[test]
-fn formulas_without_a_result_are_reported_and_those_with_only_placeholders_are_refused() {
-    const CALCULATE: &str = r#"<calcPr fullCalcOnLoad="1"/>"#;
-    const MANUAL: &str = r#"<calcPr calcMode="manual"/>"#;
-    let formula_note = |properties: &str, results: [&str; 2]| {
-        let formulas = results.map(|result| format!("<c><f>A1*2</f>{result}</c>"));
-        let book = Book {
-            properties: properties.to_string(),
-            ..Book::with_rows(&[vec![number(0, 1.0), formulas.concat()]])
-        };
-        convert(&book.pack(), None).map(|(_, sheet)| sheet.formula_note)
+fn column_of_formulas_without_results_or_with_only_zeros_is_a_question_unless_an_option_settles_it()
+{
+    const ZERO: &str = "><f>A1</f><v>0</v>";
+    const TWO: &str = "><f>A1</f><v>2</v>";
+    let ignoring = || CsvOptions {
+        ignore: vec!["b".to_string()],
+        ..CsvOptions::default()
     };
 
-    let note = formula_note(CALCULATE, ["<v/>", ""]).unwrap().unwrap();
-    assert!(note.contains("2 cells, such as B1"), "{note}");
-
-    let refusal = formula_note(CALCULATE, ["<v>0</v>"; 2]).unwrap_err();
-    assert!(refusal.to_string().contains("B1; open the"), "{refusal}");
-
-    assert_eq!(formula_note("", ["<v>0</v>"; 2]).unwrap(), None);
-    assert_eq!(
-        formula_note(MANUAL, ["<v>0</v>", "<v>2</v>"]).unwrap(),
-        None
-    );
-
-    for (properties, second) in [(CALCULATE, "<v>2</v>"), (MANUAL, "<v>0</v>")] {
-        let note = formula_note(properties, ["<v>0</v>", second]).unwrap();
+    for (results, message) in [
+        ([TWO, "><f>A1</f><v/>"], "no stored result (cell C3)"),
+        (
+            [ZERO, ZERO],
+            "hold 0, and may never have been calculated (2 cells, such as C2)",
+        ),
+    ] {
+        let book = book_with_formulas(results);
+        let question = questions(&book, CsvOptions::default(), &[]);
         assert!(
-            note.is_some_and(|note| note.contains("holds 0") && note.contains("B1")),
-            "{properties}"
+            question.starts_with("column \"b\"") && question.contains(message),
+            "{question}"
+        );
+
+        assert_eq!(questions(&book, ignoring(), &[]), "");
+        assert_eq!(
+            questions(&book, CsvOptions::default(), &["b".to_string()]),
+            ""
         );
     }
+
+    let typed = CsvOptions {
+        types: vec![("b".to_string(), points::FieldType::Float)],
+        ..CsvOptions::default()
+    };
+    assert_eq!(questions(&book_with_formulas([ZERO, ZERO]), typed, &[]), "");
+    for results in [
+        [ZERO, TWO],
+        [TWO, r#" t="str"><f>""</f><v></v>"#],
+        [TWO, r#" t="str"><f>""</f><v/>"#],
+    ] {
+        assert_eq!(
+            questions(&book_with_formulas(results), CsvOptions::default(), &[]),
+            "",
+            "{results:?}"
+        );
+    }
+}
+
+#[test]
+fn merged_number_is_a_question_in_a_field_and_a_label_above_its_rows_is_repeated() {
+    let gap = || "<c/>".to_string();
+    let book = Book {
+        merged: vec!["A2:A4", "C3:C4"],
+        ..Book::with_rows(&[
+            ["room", "time", "bill", "v"].map(text).to_vec(),
+            vec![text("hall")],
+            vec![gap(), number(1, DAY - 0.5), number(0, 30.5), number(0, 1.0)],
+            vec![gap(), number(1, DAY + 0.5), gap(), number(0, 2.0)],
+        ])
+    };
+    let with_tags = |tags: &[&str]| CsvOptions {
+        tags: Some(tags.iter().map(ToString::to_string).collect()),
+        ..CsvOptions::default()
+    };
+
+    let question = questions(&book, with_tags(&["room"]), &[]);
+
+    assert!(
+        question.contains("(cell C4)") && question.contains("--accept 'bill'"),
+        "{question}"
+    );
+    assert_eq!(questions(&book, with_tags(&["room", "bill"]), &[]), "");
+    let lines = import(&book, with_tags(&["room", "bill"]));
+    assert!(
+        lines.ends_with(&format!("m,bill=30.5,room=hall v=2 {NOON}\n")),
+        "{lines}"
+    );
+}
+
+#[test]
+fn times_of_the_strict_format_are_rounded_and_a_dummy_date_is_dropped() {
+    let iso = |text: &str| format!(r#"<c t="d" s="1"><v>{text}</v></c>"#);
+    let cells = [
+        iso("2026-03-02T15:59:59.99999979045242400"),
+        iso("2026-03-02T00:00:00.000"),
+        iso("15:59:59.99999979045242400"),
+        iso("PT25H29M59.99999979045242400S"),
+        iso("2026-03-02T16:00:00+01:00"),
+        number(2, 25_569.25),
+    ];
+
+    let (csv, sheet) =
+        convert(&Book::with_rows(&cells.map(|cell| vec![cell])).pack(), None).unwrap();
+
+    assert_eq!(
+        String::from_utf8(csv).unwrap().replace('"', ""),
+        "2026-03-02 16:00:00\n2026-03-02\n16:00:00\n25:30:00\n2026-03-02T16:00:00+01:00\n06:00:00\n"
+    );
+    assert_eq!(sheet.notes, [""; 0]);
+}
+
+#[test]
+fn serial_date_without_a_format_follows_a_workbook_that_counts_from_1904() {
+    let book = Book {
+        properties: r#"<workbookPr date1904="1"/>"#.to_string(),
+        ..Book::with_rows(&[
+            ["time", "v"].map(text).to_vec(),
+            vec![number(0, DAY - 1461.5), number(0, 1.0)],
+        ])
+    };
+
+    assert_eq!(
+        import(&book, CsvOptions::default()),
+        format!("m v=1 {NOON}\n")
+    );
 }
 
 #[test]
@@ -437,48 +549,67 @@ fn time_of_day_past_midnight_gives_what_it_shows_but_a_duration_or_a_whole_date_
 }
 
 #[test]
-fn column_that_runs_past_midnight_ends_its_dates_once_the_advised_text_is_entered() {
-    let book_with_ends = |first: String, second: String| {
-        Book::with_rows(&[
-            ["Date", "Time", "v"].map(text).to_vec(),
-            vec![number(1, DAY - 1.0), first, number(0, 1.0)],
-            vec![number(1, DAY), number(2, 1.5), number(0, 2.0)],
-            vec![number(1, DAY), second, number(0, 3.0)],
-        ])
+fn midnight_is_the_start_or_the_end_of_its_date_as_the_rows_beside_it_show_or_else_a_question() {
+    let book_with = |rows: &[(f64, f64)]| {
+        let rows = rows
+            .iter()
+            .map(|(day, clock)| vec![number(1, DAY + day), number(2, *clock), number(0, 1.0)]);
+        let header = ["Date", "Time", "v"].map(text).to_vec();
+        Book::with_rows(&[header].into_iter().chain(rows).collect::<Vec<_>>())
     };
+    let midnight = NOON + 12 * 3_600_000_000_000;
 
-    let running = book_with_ends(number(2, 1.0), number(2, 2.0));
-    let (_, sheet) = convert(&running.pack(), None).unwrap();
-    assert!(sheet.notes[0].contains("enter '24:00"), "{sheet:?}");
+    for rows in [
+        &[(0.0, 0.5), (0.0, 1.0)][..],
+        &[(0.0, 0.5), (1.0, 1.0)],
+        &[(1.0, 1.0), (1.0, 1.25)],
+        &[(0.0, 1.5), (0.0, 2.0)],
+        &[(1.0, 0.5), (1.0, 0.25), (0.0, 1.0)],
+    ] {
+        let book = book_with(rows);
+        let lines = import(&book, CsvOptions::default());
+        assert!(
+            lines.contains(&format!(" {midnight}\n")),
+            "{rows:?}: {lines}"
+        );
+        assert_eq!(questions(&book, CsvOptions::default(), &[]), "", "{rows:?}");
+    }
 
-    let advised = book_with_ends(text("24:00"), text("24:00"));
-    let half_day = 12 * 3_600_000_000_000;
-    assert_eq!(
-        import(&advised, CsvOptions::default()),
-        format!(
-            "m v=1 {}\nm v=2 {NOON}\nm v=3 {}\n",
-            NOON - half_day,
-            NOON + half_day
-        )
+    let question = questions(
+        &book_with(&[(0.0, 1.0), (1.0, 1.0)]),
+        CsvOptions::default(),
+        &[],
     );
+    assert!(
+        question.contains("2 cells, such as B2") && question.contains("'24:00"),
+        "{question}"
+    );
+
+    let newest_first = book_with(&[(1.0, 0.5), (1.0, 1.0), (0.0, 0.5), (0.0, 1.0)]);
+    assert_ne!(questions(&newest_first, CsvOptions::default(), &[]), "");
 }
 
 #[test]
-fn whole_day_in_a_column_that_never_runs_past_it_is_the_end_of_its_date() {
-    let book = Book::with_rows(&[
-        ["Date", "Time", "v"].map(text).to_vec(),
-        vec![number(1, DAY), number(2, 0.5), number(0, 1.0)],
-        vec![number(1, DAY), number(2, 1.0), number(0, 2.0)],
-    ]);
+fn merged_text_is_a_question_only_if_it_becomes_a_number() {
+    let book = Book {
+        merged: vec!["B2:B3"],
+        ..Book::with_rows(&[
+            ["time", "bill"].map(text).to_vec(),
+            vec![number(1, DAY), text("$30.5")],
+            vec![number(1, DAY + 1.0)],
+        ])
+    };
 
-    let midnight = NOON + 12 * 3_600_000_000_000;
-    assert_eq!(
-        import(&book, CsvOptions::default()),
-        format!("m v=1 {NOON}\nm v=2 {midnight}\n")
-    );
-
-    let (_, sheet) = convert(&book.pack(), None).unwrap();
-    assert!(sheet.notes[0].contains("24:00, although"), "{sheet:?}");
+    for strips_units in [false, true] {
+        let options = CsvOptions {
+            strips_units,
+            ..CsvOptions::default()
+        };
+        assert_eq!(
+            questions(&book, options, &[]).contains("merged"),
+            strips_units
+        );
+    }
 }
 
 #[test]

@@ -18,7 +18,10 @@ fn with_suggestions(text: &str) -> CsvOptions {
     let suggested = preview(text, &options("")).suggested;
     CsvOptions {
         time: suggested.time,
-        tags: suggested.tags,
+        // The user has made tags of all undecided columns.
+        tags: suggested
+            .tags
+            .map(|tags| [tags, suggested.undecided].concat()),
         columns: suggested.columns,
         skip_rows: suggested.skip_rows,
         ..options("")
@@ -60,10 +63,6 @@ fn suggested_options_import_common_files() {
             "Site,,Values\nwhen,city,v\n2026-01-31 12:00,Oslo,1.5\n",
             "m,city=Oslo v=1.5",
         ),
-        (
-            "date,time,v\n2026-01-31,1769860800,1.5\n",
-            "m date=\"2026-01-31\",v=1.5",
-        ),
         ("31.01.2026 12:00;1,5\n", "m column_2=1.5"),
         ("time,state\n2026-01-31 12:00,on\n", "m state=\"on\""),
     ] {
@@ -79,15 +78,45 @@ fn row_of_units_is_not_taken_for_the_header() {
 }
 
 #[test]
-fn time_of_day_beside_unique_dates_is_suggested_if_its_name_has_a_word_for_time() {
-    let text = "Date,Reading time,kWh\n2026-01-30,07:30,1\n2026-01-31,18:45,2\n";
-    assert_eq!(with_suggestions(text).time, ["Date", "Reading time"]);
+fn time_of_day_is_suggested_only_if_the_command_would_combine_it() {
+    let text = "Date,Start time,kWh\n2026-01-30,07:30,1\n2026-01-30,18:45,2\n";
+    assert_eq!(with_suggestions(text).time, ["Date", "Start time"]);
+    assert_eq!(
+        with_suggestions(&text.replace("Start time", "Duration")).time,
+        [""; 0]
+    );
+}
+
+#[test]
+fn text_that_tells_only_a_corrected_day_from_its_first_version_is_not_suggested_as_tag() {
+    let rows = (10..20).map(|day| format!("2026-01-{day},estimated,1\n"));
+    let text = format!(
+        "time,Quality,v\n{}2026-01-10,actual,2\n",
+        rows.collect::<String>()
+    );
+
+    let suggested = preview(&text, &options("")).suggested;
+
+    assert_eq!(
+        (suggested.tags, suggested.undecided),
+        (Some(Vec::new()), vec!["Quality".to_string()])
+    );
 }
 
 #[test]
 fn numeric_id_is_suggested_as_tag_if_times_repeat() {
     let text = "time,v,id\n2026-01-30,5,1\n2026-01-30,6,2\n2026-01-31,7,1\n2026-01-31,8,2\n";
     assert_eq!(with_suggestions(text).tags, Some(vec!["id".to_string()]));
+}
+
+#[test]
+fn numeric_id_that_tells_some_rows_apart_is_left_to_the_user() {
+    let rows = (10..30)
+        .map(|day| format!("2026-01-{day},101,1.5\n"))
+        .chain((10..15).map(|day| format!("2026-01-{day},102,2.5\n")));
+    let text = format!("time,meter,v\n{}", rows.collect::<String>());
+
+    assert_eq!(preview(&text, &options("")).suggested.undecided, ["meter"]);
 }
 
 #[test]

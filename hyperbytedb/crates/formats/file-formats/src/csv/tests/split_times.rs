@@ -20,11 +20,11 @@ fn date_and_its_only_time_of_day_are_combined_with_a_note() {
         ("Time,Date,v\n12:00,2026-01-31,1\n13:00,2026-01-31,2\n", ""),
         ("Datum,Time,v\n20260131,12:00,1\n20260131,13:00,2\n", ""),
         (
-            "date,at,half,v\n1/31/26,12:00,PM,1\n1/31/26,1:00,PM,2\n",
+            "date,time,half,v\n1/31/26,12:00,PM,1\n1/31/26,1:00,PM,2\n",
             "",
         ),
         (
-            "date,at,v\n1/31/26,12:00-13:00,1\n1/31/26,13:00-14:00,2\n",
+            "date,time,v\n1/31/26,12:00-13:00,1\n1/31/26,13:00-14:00,2\n",
             "period-start",
         ),
     ] {
@@ -55,7 +55,11 @@ fn two_times_of_day_or_an_option_with_only_the_date_are_refused_with_the_fitting
         "use --time 'Date,Start Time'.",
     );
 
-    let question = assert_rejected(periods, &options("time Date+Start Time"), "use --tags ''");
+    let question = assert_rejected(
+        periods,
+        &options("time Date+Start Time"),
+        "use --types 'End=string'",
+    );
     assert!(!question.contains("--tags 'End'"), "{question}");
 
     let advised = options("time Date+Start Time; ignore End");
@@ -87,7 +91,11 @@ fn time_of_day_that_is_a_tag_stays_one_with_a_warning() {
 #[test]
 fn sunrise_in_a_daily_file_stays_a_field_even_if_several_cities_share_the_dates() {
     let text = "date,sunrise,city,v\n2026-01-31,08:41,Oslo,1\n2026-01-31,07:49,Berlin,2\n";
-    assert_rejected(text, &options(""), "use --tags '' to store it as a field");
+    assert_rejected(
+        text,
+        &options(""),
+        "use --types 'sunrise=string' to store it as a field",
+    );
 
     let import = import(text, &options("tags city"));
 

@@ -20,7 +20,7 @@ fn file_with_values(values: &[&str]) -> String {
 }
 
 #[test]
-fn numbers_with_a_sign_are_named_with_an_example_and_stay_text() {
+fn numbers_with_a_sign_are_named_with_an_example_and_become_text_only_on_request() {
     for value in [
         "$188.04",
         "-$1,188.04",
@@ -35,11 +35,11 @@ fn numbers_with_a_sign_are_named_with_an_example_and_stay_text() {
     ] {
         let text = file_with_values(&["n/a", value]);
 
-        let note = note_with("with a sign", &text, "tags").expect(value);
+        let note = assert_rejected(&text, &options("tags"), "with a sign");
 
         assert!(note.starts_with("column \"v\": "), "{note}");
         assert!(note.contains(&format!("{value:?} (line 3)")), "{note}");
-        let lines = import_lines(&text, &options("tags"));
+        let lines = import_lines(&text, &options("types v=string"));
         assert!(lines.contains(&format!("v={value:?}")), "{lines}");
     }
 }
@@ -61,17 +61,17 @@ fn other_texts_with_digits_get_no_note_on_signs() {
 }
 
 #[test]
-fn note_on_signs_names_each_column_once_and_its_options_end_it() {
+fn question_on_signs_names_each_column_once_and_its_options_end_it() {
     let text =
         "date,kind,Open,Close,Volume\n2026-01-01,a,(1.50),(2.50),7\n2026-01-01,b,(3.50),(4.50),8\n";
     let common = "tags; measurement-column kind";
 
-    let note = note_with("with a sign", text, common).unwrap();
+    let note = assert_rejected(text, &options(common), "with a sign");
 
     assert!(note.starts_with(r#"columns "Open", "Close": "#), "{note}");
     assert!(note.contains("use --accounting"), "{note}");
     assert!(
-        note.ends_with("--types 'Open=string,Close=string'"),
+        note.contains("--types 'Open=string,Close=string'"),
         "{note}"
     );
     for advised in ["accounting", "types Open=string+Close=string"] {
@@ -87,7 +87,17 @@ fn preview_suggests_no_numbers_with_a_sign_as_tags() {
     let table = TablePreview::new(Box::new(text.as_bytes()), &options(""));
 
     let suggested = table.unwrap().unwrap().suggested;
-    assert_eq!(suggested.tags, Some(vec!["Symbol".to_string()]));
+    assert_eq!(
+        (suggested.tags, suggested.undecided),
+        (Some(Vec::new()), vec!["Symbol".to_string()])
+    );
+}
+
+#[test]
+fn numbers_with_a_sign_in_the_output_of_a_database_stay_text_with_a_note() {
+    let text = "name,tags,time,v\nm,,1769860800,21.5 °C\n";
+
+    assert!(note_with("with a sign", text, "").is_some());
 }
 
 /// The lines of a second import, with the `--columns` and `--skip-rows` that the first has advised.

@@ -71,7 +71,7 @@ fn error_for_ambiguous_file_suggests_the_option_that_resolves_it() {
         ),
         (
             "date,time,v\n2026-01-31,2026-01-31 12:00,1\n",
-            "date, time, v",
+            "--time 'date' or --time 'time'",
         ),
         (
             "Time,Value,Time,Value\n2026-01-31,1,2026-02-01,2\n",

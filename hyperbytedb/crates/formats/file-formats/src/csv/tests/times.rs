@@ -412,7 +412,7 @@ fn column_that_changes_the_times_must_be_part_of_them() {
 }
 
 #[test]
-fn unused_time_zone_gets_a_note() {
+fn unused_time_zone_gets_a_question() {
     for (text, time, advice) in [
         (
             "\"at, GMT-05:00\",z,v\n2026-01-31 12:00,a,1\n",
@@ -430,25 +430,22 @@ fn unused_time_zone_gets_a_note() {
             "--time 't,z'",
         ),
     ] {
-        let notes = |text: &str, more: &str| {
-            import(text, &options(&format!("time {time}; tags z; {more}"))).notes
-        };
-        assert!(notes(text, "").concat().contains(advice), "{text}");
-        assert!(notes(text, "timezone UTC").is_empty(), "{text}");
-        assert!(
-            notes(&text.replace("12:00", "12:00Z"), "").is_empty(),
-            "{text}"
-        );
+        let options = |more: &str| options(&format!("time {time}; tags z; {more}"));
+        assert_rejected(text, &options(""), advice);
+        import_lines(text, &options("timezone UTC"));
+        import_lines(&text.replace("12:00", "12:00Z"), &options(""));
     }
 }
 
 #[test]
-fn zone_abbreviation_or_spoken_name_in_the_header_of_the_time_gets_a_note() {
-    let notes = |header: &str, time: &str, more: &str| {
+fn zone_abbreviation_or_spoken_name_in_the_header_of_the_time_gets_a_question() {
+    let refusal = |header: &str, time: &str, more: &str| {
         let options = options(&format!("time {header}; {more}"));
-        import(&format!("{header},v\n{time},1\n"), &options)
-            .notes
-            .concat()
+        let result = import_bytes(format!("{header},v\n{time},1\n").as_bytes(), None, &options);
+        result
+            .err()
+            .map(|error| error.to_string())
+            .unwrap_or_default()
     };
     for header in [
         "Start (CET/CEST)",
@@ -466,19 +463,20 @@ fn zone_abbreviation_or_spoken_name_in_the_header_of_the_time_gets_a_note() {
         for (time, more) in [
             ("2026-07-01 12:00", ""),
             ("2026-07-01", ""),
+            ("46053.5", ""),
             ("2026070112", "time-format %Y%m%d%H"),
         ] {
             assert!(
-                notes(header, time, more).contains("read as UTC"),
+                refusal(header, time, more).contains("names a time zone"),
                 "{header} {time}"
             );
         }
         assert_eq!(
-            notes(header, "2026-07-01 12:00", "timezone Europe/Berlin"),
+            refusal(header, "2026-07-01 12:00", "timezone Europe/Berlin"),
             ""
         );
-        assert_eq!(notes(header, "2026-07-01 12:00+02:00", ""), "");
-        assert_eq!(notes(header, "1769860800", ""), "");
+        assert_eq!(refusal(header, "2026-07-01 12:00+02:00", ""), "");
+        assert_eq!(refusal(header, "1769860800", ""), "");
     }
     for header in [
         "Time (UTC)",
@@ -489,7 +487,7 @@ fn zone_abbreviation_or_spoken_name_in_the_header_of_the_time_gets_a_note() {
         "Berlin sunrise (UTC)",
         "Coordinated Universal Time",
     ] {
-        assert_eq!(notes(header, "2026-07-01 12:00", ""), "", "{header}");
+        assert_eq!(refusal(header, "2026-07-01 12:00", ""), "", "{header}");
     }
 }
 
@@ -528,13 +526,15 @@ fn dates_with_dots_need_a_format_if_the_year_first_gives_a_far_shorter_span() {
 }
 
 #[test]
-fn question_for_the_time_column_lists_a_header_with_serial_numbers() {
+fn header_with_serial_numbers_is_found_above_its_times() {
     let text = "No,Taken,Temp 55501234,Stop 55501234,End 55501234,Low 55501234\n\
-                1,2026-03-01 01:00,1.5,,,\n\
-                2,2026-03-01 02:00,,yes,yes,yes\n";
-    assert_rejected(
-        text,
-        &options(""),
-        "the columns are: No, Taken, Temp 55501234",
+                1,2026-01-31 12:00,1.5,,,\n\
+                2,2026-01-31 13:00,,yes,yes,yes\n";
+
+    let lines = import_lines(text, &options("tags"));
+
+    assert!(
+        lines.starts_with(&format!("m No=1,Temp\\ 55501234=1.5 {NOON}\n")),
+        "{lines}"
     );
 }

@@ -20,7 +20,7 @@ fn stored(values: &[&str], option_text: &str) -> Vec<String> {
 }
 
 #[test]
-fn numbers_with_a_unit_stay_text_with_a_note_whose_option_stores_the_numbers() {
+fn numbers_with_a_unit_get_a_question_whose_option_stores_the_numbers() {
     for (value, number) in [
         ("21.5 °C", "21.5"),
         ("-3°C", "-3"),
@@ -32,17 +32,11 @@ fn numbers_with_a_unit_stay_text_with_a_note_whose_option_stores_the_numbers() {
         ("R$ 12,50", "12.5"),
         ("41%", "41"),
     ] {
-        assert_rejected(&file(&[value]), &options(""), "use --strip-units");
-        let as_text = import(&file(&[value]), &options("tags"));
-        assert!(
-            as_text.lines.contains(&format!("v=\"{value}\"")),
-            "{as_text:?}"
-        );
-        assert!(
-            as_text.notes[0].contains("use --strip-units"),
-            "{as_text:?}"
-        );
+        for option_text in ["", "tags"] {
+            assert_rejected(&file(&[value]), &options(option_text), "use --strip-units");
+        }
 
+        assert_eq!(stored(&[value], "types v=string"), [format!("\"{value}\"")]);
         assert_eq!(stored(&[value], "strip-units"), [number]);
     }
 }

@@ -6,12 +6,13 @@
 use chrono::{NaiveTime, Utc};
 
 use super::date::DateOrder;
-use super::improbable::ImprobableTime;
+use super::improbable;
 use super::period::PeriodDetector;
 use super::year_first::YearFirstCheck;
 use super::zone::{ParsedTime, TimeError, TimeZoneSpec};
 use super::{
-    RepeatedHours, SECOND, TimeFormat, TimePattern, parse_precision, plausible_coarse_unit,
+    RepeatedHours, SECOND, TimeFormat, TimePattern, names_utc, parse_precision,
+    plausible_coarse_unit,
 };
 use crate::csv::error::ExampleCell;
 use crate::csv::overwrites::DuplicateFilter;
@@ -60,8 +61,12 @@ pub struct Timeline {
     pub duplicate_filter: DuplicateFilter,
     pub repeated_hours: RepeatedHours,
     pub has_time_of_day: bool,
-    /// A warning about the first time that can hardly be meant.
+    /// A warning about the first time that has another unit than the given one.
     pub note: Option<String>,
+    /// The question about the first time that a guess has put decades ahead.
+    pub doubt: Option<CsvError>,
+    /// Whether the first valid time is read as UTC only because nothing names its zone.
+    pub lacks_zone: Option<bool>,
     /// The first time whose zone abbreviation does not match the time zone.
     bad_abbreviation: Option<ExampleCell>,
     /// A hash of all times. Formats with the same digest interpret the file identically.
@@ -100,26 +105,34 @@ struct FormatCandidate {
 }
 
 impl FormatCandidate {
-    /// Warns of the current row's time if it is improbable, unless an earlier one was.
-    fn check_probability(&mut self, row: &RowBuffer<'_>, now_ns: i64, has_precision: bool) {
-        let (Ok(time), None) = (self.parsed, &self.timeline.note) else {
+    /// Notes what is uncertain about the current row's time, unless the same was true of an earlier one.
+    fn check_certainty(&mut self, row: &RowBuffer<'_>, now_ns: i64, has_precision: bool) {
+        let Ok(time) = self.parsed else {
             return;
         };
-
         let format = self.parser.format_for(&row.table);
+        let timeline = &mut self.timeline;
+
+        timeline.lacks_zone.get_or_insert_with(|| {
+            !row.has_given_zone
+                && !names_utc(&row.table.time_name())
+                && format.parse(row.time(), TimeZoneSpec::Fixed(3600)) != Ok(time)
+        });
+        if timeline.note.is_none() {
+            let unit_option = if has_precision {
+                "--precision"
+            } else {
+                "--time-format"
+            };
+            timeline.note = improbable::wrong_unit(format, row, time.earliest(), unit_option);
+        }
+
         let is_named = self.parser.is_from_options
             || self.parser.declared_format(&row.table).is_some()
             || has_precision && matches!(format, TimeFormat::Unix(_));
-        let unit_option = if has_precision {
-            "--precision"
-        } else {
-            "--time-format"
-        };
-
-        self.timeline.note =
-            ImprobableTime::find(format, !is_named, row.time(), time.earliest(), now_ns).map(
-                |reason| reason.describe(&row.table.time_name(), &time_cell(row), unit_option),
-            );
+        if timeline.doubt.is_none() && !is_named {
+            timeline.doubt = improbable::far_ahead(format, row, time.earliest(), now_ns);
+        }
     }
 }
 
@@ -152,7 +165,7 @@ impl TimeDetector {
         let explicit_format = options
             .time_format
             .as_deref()
-            .map(TimeFormat::from_option)
+            .map(|text| TimeFormat::from_option(text, options.epoch()))
             .transpose()?;
         if let (Some(TimeFormat::Unix(format_unit)), Some(unit), Some(name)) =
             (&explicit_format, unit, &options.precision)
@@ -174,7 +187,7 @@ impl TimeDetector {
                 column_pattern
                     .map(TimeFormat::Pattern)
                     .into_iter()
-                    .chain(TimeFormat::detectable(unit))
+                    .chain(TimeFormat::detectable(unit, options.epoch()))
                     .collect()
             });
 
@@ -248,7 +261,7 @@ impl TimeDetector {
         self.eliminate(row);
         for candidate in &mut self.candidates {
             candidate.timeline.record(row, candidate.parsed);
-            candidate.check_probability(row, self.now_ns, self.has_precision);
+            candidate.check_certainty(row, self.now_ns, self.has_precision);
             if candidate.parser.assumes_day_first()
                 && let Ok(time) = candidate.parsed
             {
@@ -349,7 +362,7 @@ impl TimeDetector {
             ..
         } = self.candidates.swap_remove(0);
         // If only some values are plausible as spreadsheet dates, the column is more likely a counter.
-        let implausible = if parser.format == TimeFormat::SpreadsheetDays {
+        let implausible = if matches!(parser.format, TimeFormat::Days(_)) {
             implausible
         } else {
             None

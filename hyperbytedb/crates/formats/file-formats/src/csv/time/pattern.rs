@@ -9,7 +9,7 @@ use chrono::{DateTime, NaiveDate};
 use super::date::{TimeOfDay, TimeScanner};
 use super::zone::{LocalTime, TimeZoneSpec, ZoneSuffix};
 
-const UNKNOWN_FORMAT_MESSAGE: &str = "use s, ms, us, ns, days, dmy, mdy, ymd, or a pattern with a year, such as %d.%m.%Y %H:%M or dd.MM.yyyy HH:mm";
+const UNKNOWN_FORMAT_MESSAGE: &str = "use s, ms, us, ns, days, mjd, labview, dmy, mdy, ymd, or a pattern with a year, such as %d.%m.%Y %H:%M or dd.MM.yyyy HH:mm";
 
 /// The elements of Go time layouts. Each element is listed before any element that is a prefix of it.
 const GO_ELEMENTS: [(&str, &str); 28] = [

@@ -117,10 +117,6 @@ pub struct QualifierCheck {
     /// The names of the time columns. Empty before the first row.
     time_columns: Vec<String>,
     candidates: Vec<Candidate>,
-    /// True if the times have no zone and nothing sets one.
-    assumes_utc: bool,
-    /// Like `assumes_utc`, but also for dates without a time of day, and for times that need a pattern.
-    may_be_local: bool,
     /// True if the last time column holds the zone.
     ends_with_zone: bool,
 }
@@ -158,16 +154,7 @@ impl QualifierCheck {
             .map(|index| table.columns[*index].name.clone())
             .collect();
 
-        let time = parse_any_order(row.time());
-        let is_local_pattern =
-            |format: &String| format.contains(['%', 'H']) && !format.contains(['z', 'Z', 'X']);
-        let lacks_zone = match time {
-            Some((_, zone)) => zone.is_none(),
-            None => options.time_format.as_ref().is_some_and(is_local_pattern),
-        };
-        self.may_be_local = lacks_zone && options.zone.is_none() && row.zone == TimeZoneSpec::UTC;
-
-        let Some((_, zone)) = time else {
+        let Some((_, zone)) = parse_any_order(row.time()) else {
             return;
         };
         if !row.time().contains(':') {
@@ -175,7 +162,6 @@ impl QualifierCheck {
         }
 
         self.ends_with_zone = zone.is_some();
-        self.assumes_utc = self.may_be_local;
 
         // A complete timestamp or a pattern leaves no doubt about the hour.
         let has_pattern = options
@@ -198,29 +184,28 @@ impl QualifierCheck {
             .collect();
     }
 
-    /// Returns a note if the times may be in another zone than UTC.
+    /// Returns a question if the times may be in another zone than UTC. `lacks_zone` says that nothing names theirs.
     ///
     /// # Errors
     /// When a column contradicts the times as they are read.
-    pub fn finish(&self) -> Result<Option<String>, CsvError> {
+    pub fn finish(&self, lacks_zone: bool) -> Result<Option<CsvError>, CsvError> {
         if let Some((column, time)) = self.find(TimeQualifier::AmPm) {
             return Err(CsvError::SeparateAmPm { column, time });
         }
-        let mut names = self.time_columns.iter().filter(|_| self.may_be_local);
-        let zone_in_header = names.find_map(|name| header_note(name));
-        if !self.assumes_utc {
-            return Ok(zone_in_header);
+        if !lacks_zone {
+            return Ok(None);
         }
         if let Some((column, time)) = self.find(TimeQualifier::Offset) {
             return Err(CsvError::SeparateOffset { column, time });
         }
-        // A zone name often describes a place or a user rather than the time.
-        let column_note = self.find(TimeQualifier::ZoneName).map(|(column, time)| {
-            format!(
-                "column {column:?} holds time zones, but the times are read as UTC; use --time {time} to apply them, or --timezone 'UTC' if the times are in UTC"
-            )
-        });
-        Ok(column_note.or(zone_in_header))
+
+        let zones = self.find(TimeQualifier::ZoneName);
+        let in_column = zones.map(|(column, time)| CsvError::SeparateOffset { column, time });
+        Ok(in_column.or_else(|| {
+            self.time_columns
+                .iter()
+                .find_map(|name| zone_in_header(name))
+        }))
     }
 
     /// The column of this kind that changes a time, and the value of `--time` that includes it.
@@ -234,8 +219,18 @@ impl QualifierCheck {
     }
 }
 
-/// A note for a header such as `Date Time, GMT-05:00`, `time (Europe/Berlin)`, `Start (CET/CEST)` or `Pacific Time`.
-fn header_note(name: &str) -> Option<String> {
+/// Returns true for a header such as `DateTimeUTC` or `Time (GMT)`, but not for `GMT-5` or `GMT/BST`.
+pub fn names_utc(name: &str) -> bool {
+    let lower = name.to_lowercase();
+    let is_alone = |(_, rest): (&str, &str)| !rest.trim_start().starts_with(['+', '-', '\u{2212}']);
+    let has_name = ["utc", "gmt"]
+        .iter()
+        .any(|utc| lower.split_once(utc).is_some_and(is_alone));
+    has_name && zone_in_header(name).is_none()
+}
+
+/// The question for a header such as `Date Time, GMT-05:00`, `time (Europe/Berlin)`, `Start (CET/CEST)` or `Pacific Time`.
+pub fn zone_in_header(name: &str) -> Option<CsvError> {
     let is_zone = |word: &&str| match TimeZoneSpec::from_name(word) {
         Some(TimeZoneSpec::Fixed(seconds)) => seconds != 0 && word.len() >= 5,
         Some(TimeZoneSpec::Named(_)) => !UTC_NAMES
@@ -244,20 +239,16 @@ fn header_note(name: &str) -> Option<String> {
         None => false,
     };
     let mut words = name.split(|ch: char| !ch.is_alphanumeric() && !"+-:/_".contains(ch));
-    let advice = match words.find(is_zone) {
-        Some(zone) => format!("use --timezone '{zone}' to apply it"),
-        None => {
-            let mut words = name.split(|ch: char| !ch.is_alphabetic());
-            if !words.any(is_abbreviation) && !has_spoken_zone(name) {
-                return None;
-            }
-            // Such names have several meanings, so no zone is proposed.
-            "use --timezone with the name of that zone, in the form Europe/Berlin".to_string()
+    let zone = words.find(is_zone).map(str::to_string);
+
+    // Abbreviations and spoken names have several meanings, so no zone is proposed for them.
+    let mut words = name.split(|ch: char| !ch.is_alphabetic());
+    (zone.is_some() || words.any(is_abbreviation) || has_spoken_zone(name)).then(|| {
+        CsvError::ZoneInHeader {
+            header: name.to_string(),
+            zone,
         }
-    };
-    Some(format!(
-        "the header {name:?} names a time zone, but the times are read as UTC; {advice}"
-    ))
+    })
 }
 
 /// Returns true if a header names a zone other than UTC in words, such as `Eastern` or `New York`.
