@@ -62,7 +62,7 @@ pub use table::ColumnRole;
 pub(crate) use table::{constant_tag, find_column, is_time_name};
 pub(crate) use time::{
     DateOrder, EPOCH_FROM_1900, EPOCH_FROM_1904, ParsedTime, RepeatedHours, TimeError, TimeFormat,
-    TimeZoneSpec, parse_precision, zone_in_header,
+    TimeZoneSpec, zone_in_header,
 };
 pub use time::{TimeOccurrence, plausible_coarse_unit};
 
@@ -146,6 +146,20 @@ impl CsvOptions {
                 .ok_or_else(|| CsvError::invalid_option("timezone", name, advice))
         };
         self.zone.as_deref().map(find_zone).transpose()
+    }
+
+    /// The format that the option `time_format` names.
+    pub(crate) fn explicit_format(&self) -> Result<Option<TimeFormat>, CsvError> {
+        let parse = |text| TimeFormat::from_option(text, self.epoch());
+        self.time_format.as_deref().map(parse).transpose()
+    }
+
+    /// The unit that the option `precision` names, in nanoseconds.
+    pub(crate) fn explicit_unit(&self) -> Result<Option<i64>, CsvError> {
+        self.precision
+            .as_deref()
+            .map(time::parse_precision)
+            .transpose()
     }
 
     /// The serial number of 1970-01-01 among a spreadsheet's dates.

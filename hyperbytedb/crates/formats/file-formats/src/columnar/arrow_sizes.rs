@@ -53,8 +53,8 @@ impl<'a> SizeCheck<'a> {
             .flatten()
         {
             let offset = to_size(block.offset())?;
-            self.end_of(
-                self.end_of(offset, to_size(block.metaDataLength())?)?,
+            self.checked_end(
+                self.checked_end(offset, to_size(block.metaDataLength())?)?,
                 to_size(block.bodyLength())?,
             )?;
             self.check_message(offset)?;
@@ -88,7 +88,7 @@ impl<'a> SizeCheck<'a> {
         {
             // A compressed buffer begins with its expanded size, which is -1 if it has none.
             let declared = i64::from_le_bytes(
-                self.read_number(self.end_of(body, to_size(buffer.offset())?)?)?,
+                self.read_number(self.checked_end(body, to_size(buffer.offset())?)?)?,
             );
             expanded_bytes = expanded_bytes.saturating_add(declared.max(0).unsigned_abs());
         }
@@ -97,23 +97,24 @@ impl<'a> SizeCheck<'a> {
                 "a record batch declares more than 8 GiB",
             ));
         }
-        self.end_of(body, to_size(message.bodyLength())?).map(Some)
+        self.checked_end(body, to_size(message.bodyLength())?)
+            .map(Some)
     }
 
-    fn end_of(&self, offset: u64, bytes: u64) -> Result<u64, ColumnarError> {
+    fn checked_end(&self, offset: u64, bytes: u64) -> Result<u64, ColumnarError> {
         let end = offset.checked_add(bytes).filter(|end| *end <= self.length);
         end.ok_or_else(|| ColumnarError::damaged("it is shorter than it declares"))
     }
 
     fn read(&self, offset: u64, bytes: u64) -> Result<Vec<u8>, ColumnarError> {
-        self.end_of(offset, bytes)?;
+        self.checked_end(offset, bytes)?;
         let mut buffer = vec![0; bytes as usize];
         self.file.read_exact_at(&mut buffer, offset)?;
         Ok(buffer)
     }
 
     fn read_number<const BYTES: usize>(&self, offset: u64) -> Result<[u8; BYTES], ColumnarError> {
-        self.end_of(offset, BYTES as u64)?;
+        self.checked_end(offset, BYTES as u64)?;
         let mut number = [0; BYTES];
         self.file.read_exact_at(&mut number, offset)?;
         Ok(number)

@@ -214,28 +214,14 @@ pub fn split_series(table: &Table) -> impl Iterator<Item = Table> {
         .filter(|field| repeated.contains(field.name.as_str()))
         .collect();
 
-    rows_by_series
-        .into_iter()
-        .zip(&table.series)
-        .flat_map(move |(rows, tags)| {
-            let have_same_types = |first: &u32, second: &u32| {
-                mixed.iter().all(|field| {
-                    field.is_present(*first as usize) == field.is_present(*second as usize)
-                })
-            };
-            let part = |rows: &[u32]| Table {
-                measurement: table.measurement.clone(),
-                series: vec![tags.clone()],
-                series_indexes: vec![0; rows.len()],
-                times: select(&table.times, rows),
-                fields: table
-                    .fields
-                    .iter()
-                    .filter_map(|field| select_field(field, rows))
-                    .collect(),
-            };
-            rows.chunk_by(have_same_types)
-                .map(part)
-                .collect::<Vec<Table>>()
-        })
+    rows_by_series.into_iter().flat_map(move |rows| {
+        let have_same_types = |first: &u32, second: &u32| {
+            mixed.iter().all(|field| {
+                field.is_present(*first as usize) == field.is_present(*second as usize)
+            })
+        };
+        let runs = rows.chunk_by(have_same_types);
+        runs.map(|run| select_rows(table, run))
+            .collect::<Vec<Table>>()
+    })
 }

@@ -12,7 +12,7 @@ use super::series::RowSeries;
 use super::values::{cast, with_texts};
 use crate::csv::{
     DateOrder, ParsedTime, RepeatedHours, TimeError, TimeFormat, TimeOccurrence, TimeZoneSpec,
-    excerpt, parse_precision, zone_in_header,
+    excerpt, zone_in_header,
 };
 use crate::{CsvError, CsvOptions, RowError};
 
@@ -50,16 +50,8 @@ impl TimeReader {
         if field.extension_type_name() == Some("pandas.period") {
             return Err(ColumnarError::Periods(field.name().clone()));
         }
-        let precision = options
-            .precision
-            .as_deref()
-            .map(parse_precision)
-            .transpose()?;
-        let format = options
-            .time_format
-            .as_deref()
-            .map(|text| TimeFormat::from_option(text, options.epoch()));
-        let format = format.transpose()?.or(precision.map(TimeFormat::Unix));
+        let unit = options.explicit_unit()?;
+        let format = options.explicit_format()?.or(unit.map(TimeFormat::Unix));
 
         let (notation, is_local) = match (field.data_type(), format) {
             (DataType::Timestamp(unit, zone), _) => {

@@ -41,7 +41,7 @@ impl CsvPlan {
         options: &CsvOptions,
     ) -> Result<Self, CsvError> {
         let as_given = Self::with_options(open, options);
-        let Some(sample) = TableSample::of_plain_table(&read_head(open()?)?, options) else {
+        let Some(sample) = TableSample::read_plain_table(&read_head(open()?)?, options) else {
             return as_given;
         };
 

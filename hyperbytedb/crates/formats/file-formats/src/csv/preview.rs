@@ -159,7 +159,7 @@ impl TablePreview {
 
 impl TableSample {
     /// Returns `None` for another dialect, and for a text without a header, which the first pass reports.
-    pub(super) fn of_plain_table(head: &str, options: &CsvOptions) -> Option<Self> {
+    pub(super) fn read_plain_table(head: &str, options: &CsvOptions) -> Option<Self> {
         let guess = || CsvLayout::guess(head, options).filter(|(_, unnamed)| *unnamed == 0);
         let layout = CsvLayout::detect(head.as_bytes(), options)
             .ok()

@@ -70,7 +70,7 @@ pub(crate) enum TimeFormat {
 }
 
 /// Parses the `precision` option and returns its unit in nanoseconds.
-pub(crate) fn parse_precision(name: &str) -> Result<i64, CsvError> {
+pub(super) fn parse_precision(name: &str) -> Result<i64, CsvError> {
     let unit = UNITS
         .iter()
         .find(|(unit, _)| unit.eq_ignore_ascii_case(name));
@@ -81,7 +81,7 @@ pub(crate) fn parse_precision(name: &str) -> Result<i64, CsvError> {
 
 impl TimeFormat {
     /// Parses the `time_format` option. `epoch` is that of a spreadsheet's dates.
-    pub(crate) fn from_option(text: &str, epoch: i64) -> Result<Self, CsvError> {
+    pub(super) fn from_option(text: &str, epoch: i64) -> Result<Self, CsvError> {
         if let Ok(unit) = parse_precision(text) {
             return Ok(Self::Unix(unit));
         }

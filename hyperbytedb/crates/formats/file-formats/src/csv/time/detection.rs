@@ -10,10 +10,7 @@ use super::improbable;
 use super::period::PeriodDetector;
 use super::year_first::YearFirstCheck;
 use super::zone::{ParsedTime, TimeError, TimeZoneSpec};
-use super::{
-    RepeatedHours, SECOND, TimeFormat, TimePattern, names_utc, parse_precision,
-    plausible_coarse_unit,
-};
+use super::{RepeatedHours, SECOND, TimeFormat, TimePattern, names_utc, plausible_coarse_unit};
 use crate::csv::error::ExampleCell;
 use crate::csv::overwrites::DuplicateFilter;
 use crate::csv::row_buffer::RowBuffer;
@@ -156,17 +153,9 @@ pub struct TimeDetector {
 
 impl TimeDetector {
     pub fn new(options: &CsvOptions) -> Result<Self, CsvError> {
-        let unit = options
-            .precision
-            .as_deref()
-            .map(parse_precision)
-            .transpose()?;
+        let unit = options.explicit_unit()?;
 
-        let explicit_format = options
-            .time_format
-            .as_deref()
-            .map(|text| TimeFormat::from_option(text, options.epoch()))
-            .transpose()?;
+        let explicit_format = options.explicit_format()?;
         if let (Some(TimeFormat::Unix(format_unit)), Some(unit), Some(name)) =
             (&explicit_format, unit, &options.precision)
             && *format_unit != unit
