@@ -30,6 +30,7 @@ use http_server::server::{DrainingServer, ServerError};
 use mirror::{BucketFiles, ClusterFacts, ClusterProbe, Mirror, MirrorError};
 use replication::{Cluster, Duty, MemberState, ReplicationServer, ReplicationServerError};
 use scheduler::RunningSenders;
+use services::clients::TokenUseSaver;
 use services::memory::{MemoryPurger, MemoryWatchdog};
 use services::statements::EngineReaper;
 use storage::{CatalogId, Engine, Environment, RemoteStore, StartupStep, StorageError};
@@ -63,6 +64,7 @@ struct App {
     /// The background workers.
     workers: Workers,
     senders: Arc<RunningSenders>,
+    token_uses: TokenUseSaver,
     mirror: Option<Mirror>,
     /// The UDP, Graphite and collectd listeners.
     listeners: RunningListeners,
@@ -337,6 +339,7 @@ impl App {
             let storage = engine.clone();
             workers.start(EngineReaper { pool, storage });
         }
+        workers.start(services.token_use_saver());
         workers.start(MemoryPurger::default());
         workers.start(MemoryWatchdog::new(query.clone(), config.memory().bytes));
 
@@ -374,6 +377,7 @@ impl App {
             flush_on_shutdown: config.server.flush_on_shutdown,
             workers,
             senders,
+            token_uses: services.token_use_saver(),
             mirror,
             listeners: RunningListeners::start(listeners, &backend),
             subscriber: components.subscriber.clone(),
@@ -438,6 +442,7 @@ impl App {
 
         // After a failure, a disk may have been replaced. Memory then has the only copy of the latest points.
         self.engine.fail_wal_if_detached();
+        self.token_uses.finish().await;
         if self.flush_on_shutdown || self.engine.store_failure().is_some() {
             flush_before_exit(self.engine.clone()).await;
         }

@@ -130,7 +130,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("iceberg", &["export-protocol", "file-store", "ownership", "system-databases"]),
     ("mirror", &["ownership", "s3", "storage", "storage-settings"]),
     ("http-server", &["http-common"]),
-    ("auth", &["influxql", "query", "storage", "system-databases"]),
+    ("auth", &["http-common", "influxql", "query", "storage", "system-databases"]),
     ("change-log", &["auth", "influxql", "points", "storage"]),
     ("replication", &["change-log", "points", "query", "storage"]),
     ("sql", &["auth", "export-formats", "points", "query", "storage", "time-zones"]),

@@ -14,6 +14,7 @@ use query::read::DirectReader;
 use query::schema::EngineSchema;
 use replication::{Cluster, SchemaChanger};
 use scheduler::{ContinuousQueryList, TaskService};
+use services::clients::{TokenUseSaver, load_token_uses};
 use services::monitor::metrics::{self, MetricSources, MetricsUpkeep, ScrapeHandler};
 use services::monitor::{Diagnostics, Statistics};
 use services::securing::Securing;
@@ -60,6 +61,7 @@ fn build_authenticator(config: &Config, components: &SharedComponents) -> Authen
     Authenticator::new(
         components.engine.clone(),
         settings::auth(config, create_local_login(config)),
+        load_token_uses(&components.engine),
         move |rehashed| {
             let result = schema_changer.apply(
                 &SchemaChange::SetPassword {
@@ -156,6 +158,13 @@ impl NodeServices {
             authenticator: self.authenticator.clone(),
             is_enabled: config.continuous_queries.enabled,
             notifications: Arc::new(settings::notifications(config)),
+        }
+    }
+
+    pub(super) fn token_use_saver(&self) -> TokenUseSaver {
+        TokenUseSaver {
+            engine: self.components.engine.clone(),
+            authenticator: self.authenticator.clone(),
         }
     }
 

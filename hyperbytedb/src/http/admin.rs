@@ -17,3 +17,4 @@ pub mod precautions;
 pub mod repair;
 pub mod session;
 pub mod takeover;
+pub mod warnings;

@@ -31,6 +31,7 @@ use tower::Service;
 use super::admin::backup::ActiveBackups;
 use super::admin::compaction::{self, CompactionQueue};
 use super::admin::precautions::Precautions;
+use super::admin::warnings;
 use super::admin::{
     backup, cardinality, clients, cluster, correct, files, iceberg, import, merge, migration,
     monitoring, repair, session,
@@ -420,6 +421,7 @@ impl RouteBackends {
             RouteAction::DebugVars => Ok(self.debug_vars()),
             RouteAction::LogLevel => monitoring::log_level(&request.method, parameters),
             RouteAction::Precautions => Ok(self.precautions.describe(&self.backups)),
+            RouteAction::Warnings => Box::pin(warnings::preview(engine, request)).await,
             RouteAction::Takeover => {
                 super::admin::takeover::handle(&self.takeover, &request.method)
             }

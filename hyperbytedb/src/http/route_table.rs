@@ -59,6 +59,7 @@ pub enum RouteAction {
     PrometheusRead,
     Session,
     Precautions,
+    Warnings,
     Takeover,
     Statements,
     Clients,

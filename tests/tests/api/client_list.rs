@@ -1,5 +1,8 @@
 //! The list of the clients that write, in `/api/v1/clients` and `hyperbytedb clients`.
 
+mod cut_off;
+mod diagnoses;
+
 use std::io::Write;
 use std::net::{TcpStream, UdpSocket};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -37,8 +37,17 @@ pub fn list(
             .collect()
     });
 
-    let tokens = authenticator
-        .token_uses()
+    let held_back_tokens = engine.with_schema(|schema| {
+        let tokens = schema.organization.tokens.values();
+        tokens
+            .filter(|token| auth::is_token_held_back(token, schema))
+            .map(|token| token.id.to_string())
+            .collect()
+    });
+
+    let uses = authenticator.token_uses();
+    let tokens = uses
+        .last_use_ns
         .into_iter()
         .filter(|(id, _)| descriptions.contains_key(id))
         .map(|(id, time_ns)| TokenUse {
@@ -60,6 +69,8 @@ pub fn list(
         forgotten: listing.forgotten_count,
         clients,
         tokens,
+        tokens_since: Some(format_time(uses.since_ns)),
+        held_back_tokens,
     };
     json(StatusCode::OK, &json!(report))
 }
@@ -80,7 +91,7 @@ fn describe(
         _ => None,
     };
 
-    let problem = client.last_problem.as_ref().map(|last| {
+    let mut problems = client.problems.iter().map(|last| {
         let explanation = explain(sender, last);
         ReportedProblem {
             time: format_time(last.time_ns),
@@ -103,9 +114,12 @@ fn describe(
         database: sender.database.to_string(),
         policy: sender.policy.to_string(),
         last_write: client.last_write_ns.map(format_time),
+        newest_point: client.newest_point_ns.map(format_time),
+        clock_warning: client.clock_warning(),
         points: client.points,
         refused_requests: client.refused_requests,
         refused_points: client.refused_points,
-        problem,
+        problem: problems.next(),
+        earlier_problems: problems.collect(),
     }
 }

@@ -434,9 +434,13 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `is_cluster` | Whether other nodes have lists of their own. |\n\
         | `forgotten` | How often a client was removed from the list to make room. |\n\
         | `clients` | Each has `address`, `forwarded_for`, `user`, `token_id`, `token_description`, `agent`, `route`, \
-        `database`, `policy`, `last_write`, `points`, `refused_requests`, `refused_points` and `problem`. |\n\
+        `database`, `policy`, `last_write`, `newest_point`, `clock_warning`, `points`, `refused_requests`, `refused_points`, \
+        `problem` and `earlier_problems`. |\n\
+        | `newest_point` | The newest timestamp of the last write. If it looks wrong, `clock_warning` says why. |\n\
         | `problem` | It is null, or has `time`, `is_recent` (within ten minutes), `kind`, `cause`, `advice` and `command`. |\n\
-        | `tokens` | The `id` and the `last_use` of each token that has been used on this node. |",
+        | `earlier_problems` | The last problem of each other sort, newest first. |\n\
+        | `tokens` | The `id` and the `last_use` of each token that has been used on this node since `tokens_since`. |\n\
+        | `held_back_tokens` | The ids of the tokens whose user lacks some of their rights. |",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/clients""#,
         ..Route::for_admins(
             api_types::clients::CLIENTS_PATH,
@@ -470,6 +474,12 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         `has_made_backup` says whether a backup of all databases has been completed since the node started.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/precautions""#,
         ..Route::for_admins("/api/v1/precautions", "GET", RouteAction::Precautions)
+    },
+    Route {
+        description: "Says what else the InfluxQL statements in `q` would change, and runs none of them. The member \
+        `warnings` has a text for each consequence, such as the tokens that a dropped user or a new default policy cuts off.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/warnings" --data-urlencode 'q=DROP DATABASE home'"#,
+        ..Route::for_admins("/api/v1/warnings", "POST", RouteAction::Warnings)
     },
     Route {
         description: "Tells the console's Overview about the node's [takeover](drop-in.md#the-takeover). `report` has a \

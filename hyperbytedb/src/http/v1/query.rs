@@ -5,7 +5,8 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use client::failure::CODE_HEADER;
-use http_server::layers::{CONSOLE_HEADER, OriginError, UnknownPage};
+use http_common::CONSOLE_HEADER;
+use http_server::layers::{OriginError, UnknownPage};
 use hyper::header::HeaderValue;
 use hyper::{HeaderMap, Method, StatusCode};
 use influxql::{Params, parse_query_with_params};

@@ -8,7 +8,7 @@ use auth::Identity;
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Request};
 use points::Precision;
-use services::clients::{Problem, Receipt, find_wrong_times_in};
+use services::clients::{Receipt, TimeCheck};
 use services::prometheus::{RemoteWriteVersion, SkippedData, decode_write};
 use services::write::{Consistency, WriteDestination, WriteError, WriteService};
 use storage::Engine;
@@ -64,7 +64,7 @@ pub async fn handle(
         .transpose()?;
 
     let rows = batch.rows();
-    let wrong_times = find_wrong_times_in(&batch, Precision::Millisecond, engine.now_ns());
+    let times = TimeCheck::for_batch(&batch, Precision::Millisecond, engine.now_ns());
     let old_names = parse_forward_param(&request.parameters)?;
     let mut destination = WriteDestination::new(target.database, target.policy, old_names);
     let level = request.parameters.get("consistency").unwrap_or_default();
@@ -73,7 +73,7 @@ pub async fn handle(
         .store_reserved(identity.clone(), destination, batch, reservation)
         .await;
 
-    request.receipt = receipt(rows, wrong_times, &result);
+    request.receipt = receipt(rows, times, &result);
     match version {
         RemoteWriteVersion::V1 => {
             skipped.v1_result(result)?;
@@ -85,7 +85,7 @@ pub async fn handle(
 }
 
 /// What has become of the `rows` samples that were passed to the engine.
-fn receipt(rows: usize, wrong_times: Option<Problem>, result: &Result<(), WriteError>) -> Receipt {
+fn receipt(rows: usize, times: TimeCheck, result: &Result<(), WriteError>) -> Receipt {
     let (refused_points, causes) = match result {
         Ok(()) => (0, [].as_slice()),
         Err(WriteError::Partial {
@@ -98,7 +98,7 @@ fn receipt(rows: usize, wrong_times: Option<Problem>, result: &Result<(), WriteE
         refused_points,
         ..Receipt::default()
     };
-    receipt.add_outcome(rows.saturating_sub(refused_points), wrong_times, causes);
+    receipt.add_outcome(rows.saturating_sub(refused_points), times, causes);
     receipt
 }
 

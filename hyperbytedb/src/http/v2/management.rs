@@ -2,7 +2,7 @@
 
 use api_v2::{ApiError, ApiRequest, ErrorCode, Management, format_body, max_body_bytes};
 use auth::{AuthError, Authenticator, Credentials, Identity, SESSION_COOKIE, generate_token};
-use http_server::layers::CONSOLE_HEADER;
+use http_common::CONSOLE_HEADER;
 use hyper::StatusCode;
 use hyper::header::{HeaderValue, SET_COOKIE};
 use serde_json::json;

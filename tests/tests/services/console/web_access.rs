@@ -186,3 +186,21 @@ fn open_node_on_loopback_refuses_a_page_of_the_local_network() {
         assert_eq!(reply.status, status, "{origin}");
     }
 }
+
+#[test]
+fn cookie_of_a_session_does_not_sign_the_console_in() {
+    let sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run(CREATE_ADMIN);
+    let password = ("Authorization", "Basic cm9vdDp4");
+    let signed_in = send(client, "POST", "/api/v2/signin", &[password]);
+    let set_cookie = signed_in.headers["set-cookie"].to_str().unwrap();
+    let cookie = ("Cookie", set_cookie.split(';').next().unwrap());
+
+    let console = ("X-Hyperbytedb-Console", "1");
+    let statuses = [&[cookie][..], &[cookie, console]]
+        .map(|headers| send(client, "GET", "/api/v2/authorizations", headers).status);
+
+    assert_eq!(statuses, [200, 401]);
+}

@@ -6,3 +6,6 @@ pub mod client;
 pub mod origins;
 pub mod size_limit;
 pub mod write_response;
+
+/// A header that the web console sends. It proves that the request is same-origin, even if a proxy has replaced `Host`.
+pub const CONSOLE_HEADER: &str = "x-hyperbytedb-console";

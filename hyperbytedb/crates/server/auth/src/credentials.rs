@@ -2,6 +2,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use http_common::CONSOLE_HEADER;
 use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, COOKIE};
 use hyper::http::request::Parts;
@@ -84,7 +85,8 @@ pub(crate) fn split_session_keys(keys: &str) -> impl Iterator<Item = &str> {
     keys.split(',').take(MAX_LISTED_SESSIONS)
 }
 
-/// The key in the cookie of a session.
+/// The key in the cookie of a session. The console sends the browser's cookies only for the sake of a proxy, and another
+/// page of the same host may have set this one, so it does not count there.
 #[must_use]
 pub fn session_key(headers: &HeaderMap) -> Option<&str> {
     let lines = headers.get_all(COOKIE).into_iter();
@@ -95,6 +97,10 @@ pub fn session_key(headers: &HeaderMap) -> Option<&str> {
             .strip_prefix(SESSION_COOKIE)?
             .strip_prefix('=')
     })?;
+    if headers.contains_key(CONSOLE_HEADER) {
+        return None;
+    }
+
     // RFC 6265 allows double quotes, and aiohttp adds them.
     let unquoted = value
         .strip_prefix('"')

@@ -28,6 +28,7 @@ mod scope;
 mod sessions;
 mod slots;
 mod token;
+mod token_limits;
 mod token_uses;
 mod users;
 
@@ -50,4 +51,5 @@ pub use scope::{
 };
 pub use slots::{FairSlots, Slot, SlotShare};
 pub use token::{generate_id, generate_token, hash_token, is_token_hash};
+pub use token_limits::{is_token_held_back, token_is_meant_for, token_loses_rights};
 pub use users::{AuthSettings, Authenticator, LocalLogin, NO_ADMIN_WARNING, RehashedPassword};

@@ -1,17 +1,18 @@
-//! When each token was last accepted by this node. It is kept in memory, because storing it would make each request a
-//! change of the schema.
-
-use std::collections::BTreeMap;
+//! When each token was last accepted by this node. A request only changes memory, and `services::clients` stores that now
+//! and then.
 
 use parking_lot::Mutex;
-use storage::{Organization, ResourceId};
+use storage::{Organization, ResourceId, TokenUses};
 
-#[derive(Default)]
-pub(crate) struct TokenUses(Mutex<BTreeMap<ResourceId, i64>>);
+pub(crate) struct TokenUseTracker(Mutex<TokenUses>);
 
-impl TokenUses {
+impl TokenUseTracker {
+    pub fn new(uses: TokenUses) -> Self {
+        Self(Mutex::new(uses))
+    }
+
     pub fn record(&self, id: ResourceId, now_ns: i64, organization: &Organization) {
-        let mut uses = self.0.lock();
+        let uses = &mut self.0.lock().last_use_ns;
         uses.insert(id, now_ns);
 
         // Revoked tokens would otherwise pile up.
@@ -24,7 +25,7 @@ impl TokenUses {
         }
     }
 
-    pub fn list(&self) -> BTreeMap<ResourceId, i64> {
+    pub fn list(&self) -> TokenUses {
         self.0.lock().clone()
     }
 }

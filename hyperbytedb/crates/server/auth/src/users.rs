@@ -1,6 +1,5 @@
 //! Identifies the user of a request by its credentials.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
@@ -8,14 +7,14 @@ use std::time::Instant;
 use hyper::HeaderMap;
 use hyper::header::ORIGIN;
 use hyper::http::request::Parts;
-use storage::{Engine, ResourceId, TaskOwner};
+use storage::{Engine, ResourceId, TaskOwner, TokenUses};
 
 use super::credentials::{header_session_keys, header_token, session_key, split_session_keys};
 use super::equal_logins::EqualLogins;
 use super::rights_cache::RightsCache;
 use super::sessions::Sessions;
 use super::token::{find_token, hash_token};
-use super::token_uses::TokenUses;
+use super::token_uses::TokenUseTracker;
 use super::{AuthError, AuthenticatedUser, Credentials, Identity, Login, PasswordChecker, jwt};
 
 /// What the log and a standalone node's `/health` say while authentication is on and no admin exists.
@@ -85,7 +84,7 @@ pub struct Authenticator {
     namesake_logins: EqualLogins,
     sessions: Arc<Sessions>,
     token_rights: RightsCache,
-    token_uses: TokenUses,
+    token_uses: TokenUseTracker,
     /// True while the server itself is about to create the first admin, so clients must not.
     expects_admin: AtomicBool,
 }
@@ -96,6 +95,7 @@ impl Authenticator {
     pub fn new(
         engine: Arc<Engine>,
         settings: AuthSettings,
+        token_uses: TokenUses,
         store_hash: impl Fn(RehashedPassword) + Send + Sync + 'static,
     ) -> Self {
         Self {
@@ -105,7 +105,7 @@ impl Authenticator {
             namesake_logins: EqualLogins::default(),
             sessions: Arc::default(),
             token_rights: RightsCache::default(),
-            token_uses: TokenUses::default(),
+            token_uses: TokenUseTracker::new(token_uses),
             settings,
             expects_admin: AtomicBool::new(false),
         }
@@ -221,9 +221,9 @@ impl Authenticator {
         }
     }
 
-    /// When each token was last used on this node, by a request or a task, in nanoseconds since 1970.
+    /// When each token was last used on this node, by a request or a task.
     #[must_use]
-    pub fn token_uses(&self) -> BTreeMap<ResourceId, i64> {
+    pub fn token_uses(&self) -> TokenUses {
         self.token_uses.list()
     }
 

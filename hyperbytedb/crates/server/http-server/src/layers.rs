@@ -40,8 +40,8 @@ pub use loop_guard::{
 };
 pub use metrics::{Metrics, MetricsLayer};
 pub use origin::{
-    CONSOLE_HEADER, CheckOrigin, CheckOriginLayer, OriginError, OriginGuard, OriginPolicy,
-    Protection, UnknownPage, has_password_dialog,
+    CheckOrigin, CheckOriginLayer, OriginError, OriginGuard, OriginPolicy, Protection, UnknownPage,
+    has_password_dialog,
 };
 pub use rate_limit::{RateLimit, RateLimitLayer, RateLimited};
 pub use receive::{

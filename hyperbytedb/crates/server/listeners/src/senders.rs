@@ -8,7 +8,7 @@ use listener_formats::{ParseReport, SenderRows};
 use points::{Batch, Precision};
 use replication::ReplicationError;
 use services::clients::{
-    ClientList, LineFault, Problem, Protocol, Receipt, Sender, SenderLogin, find_wrong_times,
+    ClientList, LineFault, Problem, Protocol, Receipt, Sender, SenderLogin, TimeCheck,
 };
 use services::monitor::{ListenerProtocol, ListenerStatistics};
 use services::write::WriteError;
@@ -147,18 +147,12 @@ impl Senders {
     /// The receipt for one sender's parts of a batch that was written.
     fn receipt(&self, batch: &Batch, parts: &[&SenderRows], causes: &[DropCause]) -> Receipt {
         let now_ns = self.engine.now_ns();
-        let wrong_times = parts
-            .iter()
-            .filter_map(|part| {
-                let table = &batch.tables[part.table];
-                find_wrong_times(
-                    &table.measurement,
-                    &table.times[part.rows.clone()],
-                    self.precision,
-                    now_ns,
-                )
-            })
-            .min_by_key(|problem| !matches!(problem, Problem::WrongUnit { .. }));
+        let mut times = TimeCheck::default();
+        for part in parts {
+            let table = &batch.tables[part.table];
+            let part_times = &table.times[part.rows.clone()];
+            times.add(&table.measurement, part_times, self.precision, now_ns);
+        }
 
         // If the causes could not be divided, they count the rows of other senders too.
         let row_count = row_count(parts);
@@ -168,7 +162,7 @@ impl Senders {
             refused_points,
             ..Receipt::default()
         };
-        receipt.add_outcome(row_count - refused_points, wrong_times, causes);
+        receipt.add_outcome(row_count - refused_points, times, causes);
         receipt
     }
 }

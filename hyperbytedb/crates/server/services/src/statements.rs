@@ -7,6 +7,7 @@ pub mod backfills;
 mod continuous_queries;
 mod continuous_run;
 mod delete;
+mod dependents;
 mod earlier_writes;
 mod error;
 mod export;
@@ -31,6 +32,7 @@ mod stack;
 mod stream;
 mod subscriptions;
 mod users;
+mod warnings;
 
 pub use self::flux::{
     Deliveries, FluxError, FluxRequest, FluxScript, Footprint, NotificationSettings, Notifier,
@@ -55,3 +57,4 @@ pub use service::{QueryLimits, QueryService, QueryServiceParts};
 pub use stack::{Read, ReadService};
 pub(crate) use stack::{ReadOrigin, RunningRead, SlotPools, SummaryUnit};
 pub use stream::ResponseChunk;
+pub use warnings::preview_warnings;

@@ -13,6 +13,12 @@ pub struct ClientReport {
     pub forgotten: u64,
     pub clients: Vec<ReportedClient>,
     pub tokens: Vec<TokenUse>,
+    /// Since when the uses of tokens are recorded. The previous release does not send this member and the next.
+    #[serde(default)]
+    pub tokens_since: Option<String>,
+    /// The ids of the tokens whose user lacks some of their rights.
+    #[serde(default)]
+    pub held_back_tokens: Vec<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -29,10 +35,16 @@ pub struct ReportedClient {
     pub database: String,
     pub policy: String,
     pub last_write: Option<String>,
+    /// The newest timestamp of the last write.
+    pub newest_point: Option<String>,
+    pub clock_warning: Option<String>,
     pub points: u64,
     pub refused_requests: u64,
     pub refused_points: u64,
     pub problem: Option<ReportedProblem>,
+    /// The last problem of each other sort, newest first. The previous release keeps none.
+    #[serde(default)]
+    pub earlier_problems: Vec<ReportedProblem>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

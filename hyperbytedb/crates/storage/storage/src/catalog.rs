@@ -58,6 +58,7 @@ pub mod snapshot;
 pub mod stored_json;
 pub mod stream;
 pub mod task;
+pub mod token_uses;
 mod transaction;
 mod upgrade;
 mod wal_reached;

@@ -28,6 +28,7 @@ mod source_changes;
 mod status;
 mod store_failure;
 mod streams;
+mod token_uses;
 mod usage;
 mod version_ceiling;
 mod wal_stream;

@@ -100,6 +100,7 @@ pub use catalog::task::{
     AlertReport, FinishedRun, MAX_FINISHED_RUNS, MAX_REQUESTED_RUNS, MAX_TASKS, RequestCounts,
     RequestedRun, RunReport, Task, TaskChange, TaskDefinition, TaskOwner, TaskSchedule,
 };
+pub use catalog::token_uses::TokenUses;
 pub use catalog::written_times::WrittenTimes;
 pub use clock::{HybridClock, MonotonicClock, SystemClock, Version, WallClock};
 pub use config::{

@@ -14,6 +14,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use clap::Args;
+use daemon::shell::shell_quote;
 use http_body_util::{BodyExt, Full};
 use http_common::client::{self as http_client, HttpClientError};
 use hyper::body::Incoming;
@@ -578,6 +579,14 @@ impl Connection {
             .given_credentials()
             .map(|(user, _)| format!("--user={user}"));
         user.into_iter().chain(paths).collect()
+    }
+
+    /// The options with which a command that is pasted into a shell reaches the same node in the same way.
+    #[must_use]
+    pub fn shell_options(&self) -> String {
+        let mut words = vec!["--url".to_string(), shell_quote(&self.redacted_url())];
+        words.extend(self.login_arguments().iter().map(|word| shell_quote(word)));
+        words.join(" ")
     }
 
     /// The same connection for a command that may run in another directory.

@@ -11,7 +11,7 @@ use hyper::Method;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// List the clients that write, each with its last problem.
+/// List the clients that write, each with its last problems.
 ///
 /// The list has the clients since the node's start. Those with a problem come first, with what to change.
 #[derive(Debug, Clone, Args)]
@@ -40,7 +40,7 @@ fn list(command: &ClientsCommand) -> Result<(), CommandError> {
     let report: ClientReport = serde_json::from_value(response)
         .map_err(|error| format!("the node's list of clients cannot be read: {error}"))?;
     // A pipe may lead to a terminal too, and a line break in a name must not pass for a line of the report.
-    for line in report_lines(&report) {
+    for line in report_lines(&report, &command.connection.shell_options()) {
         print(&format!("{}\n", escape_line(&line)));
     }
     Ok(())
@@ -63,7 +63,8 @@ fn readable_time(time: &str) -> String {
     format!("{} UTC", seconds.replace('T', " "))
 }
 
-fn report_lines(report: &ClientReport) -> Vec<String> {
+/// `options` lead another command to the same node.
+fn report_lines(report: &ClientReport, options: &str) -> Vec<String> {
     let since = readable_time(&report.since);
     let mut lines = vec![if report.clients.is_empty() {
         format!("No client has written to this node since it started at {since}.")
@@ -82,7 +83,7 @@ fn report_lines(report: &ClientReport) -> Vec<String> {
 
     for client in &report.clients {
         lines.push(String::new());
-        lines.extend(client_lines(client));
+        lines.extend(client_lines(client, options));
     }
     lines
 }
@@ -111,7 +112,7 @@ fn sender_text(client: &ReportedClient) -> String {
     parts.join(", ")
 }
 
-fn client_lines(client: &ReportedClient) -> Vec<String> {
+fn client_lines(client: &ReportedClient, options: &str) -> Vec<String> {
     let policy = match client.policy.as_str() {
         "" => String::new(),
         name => format!(", retention policy \"{name}\","),
@@ -139,7 +140,13 @@ fn client_lines(client: &ReportedClient) -> Vec<String> {
             client.refused_requests
         ));
     }
-    if let Some(problem) = &client.problem {
+    if let Some(time) = &client.newest_point {
+        lines.push(format!("  Newest:     {}", readable_time(time)));
+    }
+    if let Some(warning) = &client.clock_warning {
+        lines.push(format!("  Clock:      {warning}"));
+    }
+    for problem in client.problem.iter().chain(&client.earlier_problems) {
         lines.push(format!(
             "  Problem:    {}: {}",
             readable_time(&problem.time),
@@ -150,7 +157,7 @@ fn client_lines(client: &ReportedClient) -> Vec<String> {
             problem
                 .command
                 .iter()
-                .map(|command| format!("              {command}")),
+                .map(|command| format!("              {command} {options}")),
         );
     }
     lines

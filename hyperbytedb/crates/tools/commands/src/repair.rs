@@ -9,9 +9,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use client::connection::Connection;
-use client::output::{
-    CommandError, PartialFailure, format_count, print, report_outcome, shell_quote, warn,
-};
+use client::output::{CommandError, PartialFailure, format_count, print, report_outcome, warn};
 use config::Config;
 use storage::{DamagedFile, config_flag, shell_flag};
 
@@ -235,14 +233,7 @@ impl RepairCommand {
     /// The options with which another command reaches the same backups and the same node, each after a space.
     fn shared_options(&self) -> String {
         let place = self.from.iter().map(|place| shell_flag("from", place));
-        let url = format!("--url {}", shell_quote(&self.connection.redacted_url()));
-        let login = self
-            .connection
-            .login_arguments()
-            .into_iter()
-            .map(|argument| shell_quote(&argument));
-
-        let options: Vec<String> = place.chain([url]).chain(login).collect();
+        let options: Vec<String> = place.chain([self.connection.shell_options()]).collect();
         format!(" {}{}", options.join(" "), config_flag())
     }
 }

@@ -10,9 +10,7 @@ use futures_util::future::Either;
 use hyper::{Request, Response};
 use tower::{Layer, Service};
 
-pub use self::policy::{
-    CONSOLE_HEADER, OriginError, OriginPolicy, Protection, has_password_dialog,
-};
+pub use self::policy::{OriginError, OriginPolicy, Protection, has_password_dialog};
 use self::policy::{OriginVerdict, may_come_from_browser};
 
 /// A request extension for browser requests whose page is hidden, or is not known to be trusted. Such a request must be

@@ -6,6 +6,7 @@ use points::duration::format_go_duration;
 use points::{FieldType, Precision};
 use storage::{RejectionKind, TypeConflict, shell_flag};
 
+use super::problem::Measurements;
 use super::{Destination, LastProblem, LineFault, Problem, Protocol, Sender, SenderLogin};
 
 const MINUTE_NS: i64 = 60_000_000_000;
@@ -40,23 +41,21 @@ pub fn explain(sender: &Sender<'_>, last: &LastProblem) -> Explanation {
 
     match &last.problem {
         Problem::MissingRight => missing_right(sender, destination),
+        Problem::UserLacksRight { user } => user_lacks_right(user, destination),
+        Problem::NotDefaultPolicy { policy } => not_default_policy(policy, sender, destination),
         Problem::Malformed(fault) => malformed(*fault, sender.protocol),
         Problem::TypeConflict(conflict) => type_conflict(conflict),
         Problem::Rejected(kind) => rejection(*kind, destination),
         Problem::WrongUnit {
             given,
             fitting,
-            measurement,
+            measurements,
             is_stored,
         } => {
             let mut explanation = wrong_unit(*given, *fitting, *is_stored, sender.protocol);
-            if let (true, Some(measurement), Some(destination)) = (is_stored, measurement, destination) {
+            if let (true, Some(destination)) = (is_stored, destination) {
                 let factor = fitting.nanoseconds() / given.nanoseconds();
-                explanation.command = Some(correction(destination, measurement, factor));
-                explanation.advice.push_str(
-                    " Then move the stored points. This command shows a preview, and moves them when you add --apply \
-                     moved.undo. Repeat it, with another file, for each other measurement of this client.",
-                );
+                advise_correction(&mut explanation, destination, measurements, factor);
             }
             explanation
         }
@@ -105,7 +104,7 @@ fn refused_login(problem: &Problem) -> Option<FixedTexts> {
         ),
         Problem::UnknownToken => (
             "unknown_token",
-            "The token is wrong or has been revoked, or the client's session has ended.",
+            "The token is wrong, has been revoked, or was deleted with its user. Or the client's session has ended.",
             "Create a token with the right to write, on the console's Tokens page, and enter all of it in the client.",
         ),
         Problem::InactiveToken => (
@@ -209,20 +208,13 @@ fn missing_right(sender: &Sender<'_>, destination: Option<&Destination>) -> Expl
     let explanation = |cause: &str, advice: &str| Explanation::new("missing_right", cause, advice);
 
     match (&sender.login, destination) {
-        (SenderLogin::User(name), Some(Destination { database, .. })) => {
-            let grant = format!(
-                "GRANT ALL ON {} TO {}",
-                quote_ident(database),
-                quote_ident(name)
-            );
-            Explanation {
-                command: Some(format!("hyperbytedb query {}", shell_quote(&grant))),
-                ..explanation(
-                    "The user may not write to this database.",
-                    "Give the client another user, or let this one read and write there with this command.",
-                )
-            }
-        }
+        (SenderLogin::User(name), Some(destination)) => Explanation {
+            command: Some(grant_command(name, destination)),
+            ..explanation(
+                "The user may not write to this database.",
+                "Give the client another user, or let this one read and write there with this command.",
+            )
+        },
         (SenderLogin::Token(_), _) => explanation(
             "The token may not write to this bucket.",
             "The rights of a token cannot be changed. Create one with the right to write, on the console's Tokens page, and \
@@ -232,6 +224,63 @@ fn missing_right(sender: &Sender<'_>, destination: Option<&Destination>) -> Expl
             "The client may not write to this database.",
             "Give it a token or a user with the right to write there. If the node has no administrator yet, create one first.",
         ),
+    }
+}
+
+fn query_command(statement: &str) -> String {
+    format!("hyperbytedb query {}", shell_quote(statement))
+}
+
+fn grant_command(user: &str, destination: &Destination) -> String {
+    query_command(&format!(
+        "GRANT ALL ON {} TO {}",
+        quote_ident(&destination.database),
+        quote_ident(user)
+    ))
+}
+
+fn user_lacks_right(user: &str, destination: Option<&Destination>) -> Explanation {
+    Explanation {
+        command: destination.map(|destination| grant_command(user, destination)),
+        ..Explanation::new(
+            "missing_right",
+            format!(
+                "The token may do no more than its user {user:?}, who no longer may write to this database."
+            ),
+            "Give the client a token of another user, or let this user read and write there with this command.",
+        )
+    }
+}
+
+fn not_default_policy(
+    policy: &str,
+    sender: &Sender<'_>,
+    destination: Option<&Destination>,
+) -> Explanation {
+    let setting = match sender.protocol {
+        Protocol::V2 | Protocol::V3 => format!("Enter the bucket \"{}/{policy}\"", sender.database),
+        _ => format!("Enter the retention policy {policy:?}"),
+    };
+    let make_default = |destination: &Destination| {
+        query_command(&format!(
+            "ALTER RETENTION POLICY {} ON {} DEFAULT",
+            quote_ident(policy),
+            quote_ident(&destination.database)
+        ))
+    };
+
+    Explanation {
+        command: destination.map(make_default),
+        ..Explanation::new(
+            "missing_right",
+            format!(
+                "The client writes to the default retention policy, but its token is for {policy:?}, which is not the default."
+            ),
+            format!(
+                "{setting} in the client, or give it a token for the default policy. This command instead makes {policy:?} the \
+                 default, for all clients and queries that name no policy."
+            ),
+        )
     }
 }
 
@@ -425,13 +474,40 @@ fn wrong_unit(
     )
 }
 
-/// The command that multiplies the times of a measurement's misplaced points by `factor`.
-fn correction(destination: &Destination, measurement: &str, factor: i64) -> String {
+/// Adds the command that moves the stored points.
+fn advise_correction(
+    explanation: &mut Explanation,
+    destination: &Destination,
+    measurements: &Measurements,
+    factor: i64,
+) {
+    let policy = quote_ident(&destination.policy);
+    let sources = if measurements.has_others {
+        vec![format!("{policy}./.*/")]
+    } else {
+        measurements
+            .names
+            .iter()
+            .map(|name| format!("{policy}.{}", quote_ident(name)))
+            .collect()
+    };
+
+    explanation.command = Some(correction(destination, &sources.join(", "), factor));
+    explanation.advice.push_str(
+        " Then move the stored points. This command shows a preview, and moves them when you add --apply moved.undo.",
+    );
+    if measurements.has_others {
+        explanation.advice.push_str(
+            " The list cannot name all measurements of this client, so the command takes every measurement of the policy.",
+        );
+    }
+}
+
+/// The command that multiplies the times of the misplaced points in `sources` by `factor`.
+fn correction(destination: &Destination, sources: &str, factor: i64) -> String {
     let [start_secs, end_secs] = CORRECTED_RANGE_SECS.map(|time| time / factor);
     let statement = format!(
-        "UPDATE {}.{} SET time = time * {factor} WHERE time >= {start_secs}s AND time < {end_secs}s",
-        quote_ident(&destination.policy),
-        quote_ident(measurement)
+        "UPDATE {sources} SET time = time * {factor} WHERE time >= {start_secs}s AND time < {end_secs}s"
     );
 
     format!(

@@ -8,9 +8,10 @@ use daemon::throttle::CauseThrottle;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use parking_lot::Mutex;
-use storage::Engine;
+use storage::{Action, Bucket, Engine, Schema};
 
-use super::{Destination, Problem, Receipt, Sender, explain};
+use super::clock::clock_warning;
+use super::{Destination, Problem, Receipt, Sender, SenderLogin, explain};
 
 /// The most clients that have stored a point, and the most that have not. With a share of their own, the latter cannot
 /// push out the former.
@@ -35,10 +36,13 @@ pub struct Client {
     pub sender: Sender<'static>,
     /// When points were last stored.
     pub last_write_ns: Option<i64>,
+    /// The newest timestamp of that write.
+    pub newest_point_ns: Option<i64>,
     pub points: u64,
     pub refused_requests: u64,
     pub refused_points: u64,
-    pub last_problem: Option<LastProblem>,
+    /// The last problem of each sort, newest first. A bad line must not erase the news that points lie in 1970.
+    pub problems: Vec<LastProblem>,
     requests: u64,
 }
 
@@ -47,12 +51,28 @@ impl Client {
         Self {
             sender,
             last_write_ns: None,
+            newest_point_ns: None,
             points: 0,
             refused_requests: 0,
             refused_points: 0,
-            last_problem: None,
+            problems: Vec::new(),
             requests: 0,
         }
+    }
+
+    /// Says what looks wrong about the times of the last write, unless a problem of that write says it already.
+    #[must_use]
+    pub fn clock_warning(&self) -> Option<String> {
+        let arrival_ns = self.last_write_ns?;
+        let is_explained = self
+            .problems
+            .iter()
+            .any(|last| last.time_ns == arrival_ns && last.problem.is_accepted());
+        if is_explained {
+            return None;
+        }
+
+        clock_warning(self.newest_point_ns?, arrival_ns)
     }
 
     fn is_working(&self) -> bool {
@@ -60,7 +80,19 @@ impl Client {
     }
 
     fn problem_time_ns(&self) -> Option<i64> {
-        self.last_problem.as_ref().map(|problem| problem.time_ns)
+        self.problems.first().map(|problem| problem.time_ns)
+    }
+
+    fn add_problem(&mut self, mut last: LastProblem) {
+        let same_sort = self
+            .problems
+            .iter()
+            .position(|known| known.problem.is_same_sort(&last.problem));
+        if let Some(index) = same_sort {
+            let replaced = self.problems.remove(index);
+            last.problem.add_measurements(&replaced.problem);
+        }
+        self.problems.insert(0, last);
     }
 
     /// The clients with the lowest value are forgotten first.
@@ -104,8 +136,11 @@ impl Clients {
         client.points += receipt.stored_points as u64;
         client.refused_requests += u64::from(receipt.is_refusal());
         client.refused_points += receipt.refused_points as u64;
-        if problem.is_some() {
-            client.last_problem = problem;
+        if receipt.stored_points > 0 {
+            client.newest_point_ns = receipt.newest_ns;
+        }
+        if let Some(problem) = problem {
+            client.add_problem(problem);
         }
         if receipt.stored_points > 0 && client.last_write_ns.replace(now_ns).is_none() {
             self.working_count += 1;
@@ -215,6 +250,9 @@ impl ClientList {
             {
                 Problem::UnknownPolicy
             }
+            Problem::MissingRight => engine
+                .with_schema(|schema| explain_token_refusal(&sender, schema, time_ns))
+                .unwrap_or(Problem::MissingRight),
             other => other.clone(),
         };
         let last = LastProblem {
@@ -276,10 +314,35 @@ impl ClientList {
     }
 }
 
+/// Finds the change that has cut off a token, which a new token with the same rights would not mend.
+fn explain_token_refusal(sender: &Sender<'_>, schema: &Schema, now_ns: i64) -> Option<Problem> {
+    let SenderLogin::Token(id) = sender.login else {
+        return None;
+    };
+    let token = schema.organization.token(id)?;
+    let bucket = sender.bucket(schema, now_ns)?;
+    let is_meant_for =
+        |bucket: &Bucket<'_>| auth::token_is_meant_for(token, Action::Write, bucket, schema);
+
+    if is_meant_for(&bucket) {
+        return auth::is_token_held_back(token, schema).then(|| Problem::UserLacksRight {
+            user: token.user.clone(),
+        });
+    }
+    if sender.names_policy() || !bucket.is_default() {
+        return None;
+    }
+
+    let other = bucket.database.buckets().find(is_meant_for)?;
+    Some(Problem::NotDefaultPolicy {
+        policy: other.policy.name.clone(),
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::clients::{Protocol, SenderLogin};
+    use crate::clients::Protocol;
 
     fn add(clients: &mut Clients, agent: &str, stored_points: usize, now_ns: i64) {
         let sender = Sender {

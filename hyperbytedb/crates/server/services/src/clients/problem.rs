@@ -1,11 +1,39 @@
 //! What can be wrong with a write. A problem quotes no line, because a line has the values of its fields.
 
+use std::collections::BTreeSet;
+use std::mem::discriminant;
+
 use points::Precision;
 use points::line_protocol::{LineError, LineErrorKind};
 use storage::{DropCause, RejectionKind, TypeConflict};
 
 use super::sender::{MAX_TEXT_BYTES, shorten};
-use super::times::fitting_precision;
+use super::times::{TimeCheck, fitting_precision};
+
+/// The most names that are kept of the measurements of one problem.
+const MAX_MEASUREMENTS: usize = 32;
+
+/// The measurements in which a problem has occurred.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Measurements {
+    pub names: BTreeSet<String>,
+    /// True if there are too many names to keep, or one is too long.
+    pub has_others: bool,
+}
+
+impl Measurements {
+    fn add(&mut self, name: &str) {
+        if self.names.contains(name) {
+            return;
+        }
+
+        if name.len() <= MAX_TEXT_BYTES && self.names.len() < MAX_MEASUREMENTS {
+            self.names.insert(name.to_string());
+        } else {
+            self.has_others = true;
+        }
+    }
+}
 
 /// Why a line cannot be parsed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +55,14 @@ pub enum Problem {
     UnknownToken,
     InactiveToken,
     MissingRight,
+    /// The token has the right to write, but its user has lost it.
+    UserLacksRight {
+        user: String,
+    },
+    /// The client names no policy, and its token is for another one than the default.
+    NotDefaultPolicy {
+        policy: String,
+    },
     ForeignOrigin,
     UnknownDatabase,
     UnknownPolicy,
@@ -48,8 +84,7 @@ pub enum Problem {
     WrongUnit {
         given: Precision,
         fitting: Precision,
-        /// The first measurement with such times; `None` if its name is too long to keep.
-        measurement: Option<String>,
+        measurements: Measurements,
         /// False if the retention policy has rejected the points.
         is_stored: bool,
     },
@@ -68,11 +103,42 @@ pub enum Problem {
 
 impl Problem {
     pub(super) fn wrong_unit(given: Precision, fitting: Precision, measurement: &str) -> Self {
+        let mut measurements = Measurements::default();
+        measurements.add(measurement);
+
         Self::WrongUnit {
             given,
             fitting,
-            measurement: (measurement.len() <= MAX_TEXT_BYTES).then(|| measurement.to_string()),
+            measurements,
             is_stored: true,
+        }
+    }
+
+    /// Returns true if a client's entry needs only the later one of two problems. Points in 1970 need a correction for
+    /// each unit.
+    pub(super) fn is_same_sort(&self, other: &Self) -> bool {
+        let units = |problem: &Self| match *problem {
+            Self::WrongUnit {
+                given,
+                fitting,
+                is_stored,
+                ..
+            } => Some((given, fitting, is_stored)),
+            _ => None,
+        };
+        discriminant(self) == discriminant(other) && units(self) == units(other)
+    }
+
+    /// Adds the measurements of another problem of the same sort.
+    pub(super) fn add_measurements(&mut self, other: &Self) {
+        if let Self::WrongUnit { measurements, .. } = self
+            && let Self::WrongUnit {
+                measurements: added,
+                ..
+            } = other
+        {
+            added.names.iter().for_each(|name| measurements.add(name));
+            measurements.has_others |= added.has_others;
         }
     }
 
@@ -146,6 +212,8 @@ pub struct Receipt {
     pub stored_points: usize,
     /// 0 for a request that was refused before its body was read.
     pub refused_points: usize,
+    /// The newest timestamp, if points were stored.
+    pub newest_ns: Option<i64>,
     /// Boxed, because the future of every write has room for a receipt.
     pub problem: Option<Box<Problem>>,
 }
@@ -156,6 +224,7 @@ impl Receipt {
         Self {
             stored_points: 0,
             refused_points,
+            newest_ns: None,
             problem: Some(Box::new(problem)),
         }
     }
@@ -172,15 +241,11 @@ impl Receipt {
     }
 
     /// Adds what the storage engine has made of the points, and what is wrong with their times.
-    pub fn add_outcome(
-        &mut self,
-        stored_points: usize,
-        wrong_times: Option<Problem>,
-        causes: &[DropCause],
-    ) {
+    pub fn add_outcome(&mut self, stored_points: usize, times: TimeCheck, causes: &[DropCause]) {
         self.stored_points = stored_points;
+        self.newest_ns = times.newest_ns.filter(|_| stored_points > 0);
 
-        if let Some(mut problem) = wrong_times {
+        if let Some(mut problem) = times.problem {
             if let Problem::WrongUnit { is_stored, .. } = &mut problem {
                 *is_stored = !causes.iter().any(|cause| {
                     matches!(

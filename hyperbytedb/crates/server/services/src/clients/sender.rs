@@ -149,6 +149,10 @@ impl Sender<'_> {
         }
     }
 
+    pub(super) fn names_policy(&self) -> bool {
+        self.split_names().1.is_some()
+    }
+
     /// The bucket to which the names lead, also through a mapping or a former name.
     #[must_use]
     pub fn bucket<'s>(&self, schema: &'s Schema, now_ns: i64) -> Option<Bucket<'s>> {

@@ -1,14 +1,16 @@
 //! Recognizes timestamps that a client cannot have meant.
 
+use points::calendar::HOUR_NS;
 use points::{Batch, Precision};
 
 use super::Problem;
 
-const HOUR_NS: i64 = 3_600_000_000_000;
-/// A time is near the present from this long before it until a day after it. A longer time would make more of January
-/// 1970 look like microseconds.
+const SECOND_NS: i64 = 1_000_000_000;
+/// A time is near the present from this long before it until a day after it.
 const NEAR_PAST_NS: i64 = 30 * 24 * HOUR_NS;
 const NEAR_FUTURE_NS: i64 = 24 * HOUR_NS;
+/// The advised correction moves points back to 2001.
+const EARLIEST_HISTORY_NS: i64 = 1_000_000_000 * SECOND_NS;
 /// The units that all routes for line protocol accept.
 const UNITS: [Precision; 4] = [
     Precision::Nanosecond,
@@ -17,61 +19,95 @@ const UNITS: [Precision; 4] = [
     Precision::Second,
 ];
 
-/// The unit in which a timestamp is near the present.
-pub(super) fn fitting_precision(timestamp: i64, now_ns: i64) -> Option<Precision> {
-    let near = now_ns.saturating_sub(NEAR_PAST_NS)..now_ns.saturating_add(NEAR_FUTURE_NS);
+/// The unit in which a timestamp lies between `earliest_ns` and tomorrow.
+fn precision_since(timestamp: i64, earliest_ns: i64, now_ns: i64) -> Option<Precision> {
+    let plausible = earliest_ns..now_ns.saturating_add(NEAR_FUTURE_NS);
 
     UNITS.into_iter().find(|unit| {
         timestamp
             .checked_mul(unit.nanoseconds())
-            .is_some_and(|time| near.contains(&time))
+            .is_some_and(|time| plausible.contains(&time))
     })
 }
 
-/// Checks the times of one measurement, which a client has sent with the precision `given`.
-///
-/// Only the newest of the old times can show a wrong unit. Real history that begins in 1970 passes through times that
-/// would be near the present in another unit, but does not end there.
-#[must_use]
-pub fn find_wrong_times(
-    measurement: &str,
-    times: &[i64],
-    given: Precision,
-    now_ns: i64,
-) -> Option<Problem> {
-    let old_before_ns = now_ns / 2;
-    let mut newest = i64::MIN;
-    let mut newest_old = 0;
-    for &time in times {
-        newest = newest.max(time);
-        if time < old_before_ns {
-            newest_old = newest_old.max(time);
-        }
-    }
-
-    if newest_old > 0
-        && let Some(fitting) = fitting_precision(newest_old / given.nanoseconds(), now_ns)
-        && fitting.nanoseconds() > given.nanoseconds()
-    {
-        return Some(Problem::wrong_unit(given, fitting, measurement));
-    }
-
-    let lead_ns = newest.saturating_sub(now_ns);
-    (lead_ns > HOUR_NS).then_some(Problem::TimesAhead { lead_ns })
+/// The unit in which a timestamp is near the present.
+pub(super) fn fitting_precision(timestamp: i64, now_ns: i64) -> Option<Precision> {
+    precision_since(timestamp, now_ns.saturating_sub(NEAR_PAST_NS), now_ns)
 }
 
-/// Like [`find_wrong_times`], for a whole batch. A wrong unit comes before times that are ahead.
-#[must_use]
-pub fn find_wrong_times_in(batch: &Batch, given: Precision, now_ns: i64) -> Option<Problem> {
-    let mut ahead = None;
-    for table in &batch.tables {
-        match find_wrong_times(&table.measurement, &table.times, given, now_ns) {
-            Some(problem @ Problem::WrongUnit { .. }) => return Some(problem),
-            Some(problem) => ahead = Some(problem),
-            None => {}
+/// The unit that was meant, if `times` have landed in 1970 because they were read as `given`.
+///
+/// Only the newest of the old times can show a wrong unit. Real history that begins in 1970 passes through times that
+/// would be near the present in another unit, but does not end there. Much of that January would be an earlier year in
+/// another unit, so those times count only if they have fractions of seconds, which history of that age has not.
+fn meant_precision(
+    times: &[i64],
+    newest_old_ns: i64,
+    given: Precision,
+    now_ns: i64,
+) -> Option<Precision> {
+    let timestamp = newest_old_ns / given.nanoseconds();
+    let has_fraction = |time: &i64| *time <= newest_old_ns && time % SECOND_NS != 0;
+
+    fitting_precision(timestamp, now_ns)
+        .or_else(|| {
+            precision_since(timestamp, EARLIEST_HISTORY_NS, now_ns)
+                .filter(|_| times.iter().any(has_fraction))
+        })
+        .filter(|fitting| fitting.nanoseconds() > given.nanoseconds())
+}
+
+/// What the timestamps of one write say about its client.
+#[derive(Debug, Clone, Default)]
+pub struct TimeCheck {
+    pub(super) newest_ns: Option<i64>,
+    /// A wrong unit comes before times that are ahead.
+    pub(super) problem: Option<Problem>,
+}
+
+impl TimeCheck {
+    /// Checks a batch, which a client has sent with the precision `given`.
+    #[must_use]
+    pub fn for_batch(batch: &Batch, given: Precision, now_ns: i64) -> Self {
+        let mut check = Self::default();
+        for table in &batch.tables {
+            check.add(&table.measurement, &table.times, given, now_ns);
+        }
+        check
+    }
+
+    /// Checks the times of one more measurement.
+    pub fn add(&mut self, measurement: &str, times: &[i64], given: Precision, now_ns: i64) {
+        let old_before_ns = now_ns / 2;
+        let mut newest = i64::MIN;
+        let mut newest_old = 0;
+        for &time in times {
+            newest = newest.max(time);
+            if time < old_before_ns {
+                newest_old = newest_old.max(time);
+            }
+        }
+        self.newest_ns = self.newest_ns.max((!times.is_empty()).then_some(newest));
+
+        if newest_old > 0
+            && let Some(fitting) = meant_precision(times, newest_old, given, now_ns)
+        {
+            self.add_wrong_unit(Problem::wrong_unit(given, fitting, measurement));
+        }
+
+        let lead_ns = newest.saturating_sub(now_ns);
+        if lead_ns > HOUR_NS && !matches!(self.problem, Some(Problem::WrongUnit { .. })) {
+            self.problem = Some(Problem::TimesAhead { lead_ns });
         }
     }
-    ahead
+
+    fn add_wrong_unit(&mut self, found: Problem) {
+        match &mut self.problem {
+            Some(known) if known.is_same_sort(&found) => known.add_measurements(&found),
+            Some(Problem::WrongUnit { .. }) => {}
+            _ => self.problem = Some(found),
+        }
+    }
 }
 
 #[cfg(test)]
@@ -81,7 +117,9 @@ mod tests {
     const NOW_NS: i64 = 1_800_000_000_000_000_000;
 
     fn find(times: &[i64], given: Precision) -> Option<Problem> {
-        find_wrong_times("m", times, given, NOW_NS)
+        let mut check = TimeCheck::default();
+        check.add("m", times, given, NOW_NS);
+        check.problem
     }
 
     #[test]
@@ -116,6 +154,22 @@ mod tests {
             find(&[NOW_NS + lead_ns], Precision::Second),
             Some(Problem::TimesAhead { lead_ns })
         );
-        assert!(find_wrong_times("m", &[i64::MAX], Precision::Hour, -1).is_some());
+
+        let mut check = TimeCheck::default();
+        check.add("m", &[i64::MAX], Precision::Hour, -1);
+        assert!(check.problem.is_some());
+    }
+
+    #[test]
+    fn data_frame_of_earlier_months_in_a_coarser_unit_is_recognized() {
+        let given = Precision::Nanosecond;
+
+        for sent in &UNITS[1..] {
+            let days: Vec<i64> = (90..97)
+                .map(|age| (NOW_NS - age * 24 * HOUR_NS) / sent.nanoseconds())
+                .collect();
+            let expected = Problem::wrong_unit(given, *sent, "m");
+            assert_eq!(find(&days, given), Some(expected));
+        }
     }
 }

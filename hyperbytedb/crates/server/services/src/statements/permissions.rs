@@ -4,8 +4,7 @@
 use influxql::quote_ident;
 use storage::{Action, Permission, PermissionScope, ResourceType, Schema, User};
 
-/// The number of permissions for single buckets that a message names.
-const MAX_NAMED: usize = 20;
+use super::dependents::list_some;
 
 /// Names the user's permissions for these actions on points, and the commands that remove them. With `database`, only
 /// those that reach one of its buckets count. Returns `None` if there are none.
@@ -70,11 +69,6 @@ fn describe_buckets(
         return None;
     }
 
-    if rights.len() > MAX_NAMED {
-        let rest = format!("{} more", rights.len() - MAX_NAMED);
-        rights.truncate(MAX_NAMED);
-        rights.push(rest);
-    }
     let remedy = match user.login {
         Some(_) => format!(
             "`hyperbytedb influx v1 auth delete --id {}` removes them with the login",
@@ -87,7 +81,7 @@ fn describe_buckets(
     };
     Some(format!(
         "{} through permissions on single buckets ({remedy})",
-        rights.join(", ")
+        list_some(rights)
     ))
 }
 

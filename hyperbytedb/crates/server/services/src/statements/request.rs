@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use auth::{Identity, Permit};
 use bytes::Bytes;
-use influxql::ast::{Grant, MeasurementName, Query, Source, Statement};
+use influxql::ast::{MeasurementName, Query, Source, Statement};
 use points::excerpt::{MAX_MESSAGE_BYTES, excerpt};
 use query::context::QueryContext;
 use query::encode::{Encode, ResultMessage, csv};
@@ -37,7 +37,7 @@ use super::row_limit::RowLimit;
 use super::service::QueryService;
 use super::stack::RunningRead;
 use super::stream::{CHUNK_BYTES, ResultStream};
-use super::users;
+use super::warnings;
 use crate::statement_summary::StatementText;
 
 /// The limits of a request that is executed inline, on the thread that received it.
@@ -560,27 +560,11 @@ impl<'a> RequestExecution<'a> {
                 "deprecated use of '{statement}' in a read only context, please use a POST request instead"
             ));
         }
-        let engine = &self.service.engine;
-        warnings.extend(match statement {
-            Statement::AlterRetentionPolicy(alter) => {
-                alter.options.duration.and_then(|duration_ns| {
-                    engine.shortening_warning(&alter.database, &alter.name, duration_ns)
-                })
-            }
-            Statement::DropUser { name } => users::drop_warning(name, engine),
-            Statement::ShowGrants { user } => users::permissions_warning(user, engine),
-            Statement::Revoke(revoke) if revoke.database.is_none() => {
-                users::permissions_warning(&revoke.user, engine)
-            }
-            _ => None,
-        });
-        if let Statement::DropUser { name: user }
-        | Statement::ShowGrants { user }
-        | Statement::SetPassword { user, .. }
-        | Statement::Revoke(Grant { user, .. }) = statement
-        {
-            warnings.extend(users::namesake_warning(user, engine));
-        }
+        warnings.extend(warnings::for_statement(
+            statement,
+            self.permit.identity.is_admin(),
+            &self.service.engine,
+        ));
 
         let messages = warnings.into_iter().map(|text| ResultMessage {
             level: "warning".to_string(),

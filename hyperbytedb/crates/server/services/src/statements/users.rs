@@ -3,15 +3,12 @@
 use auth::Identity;
 use change_log::Actor;
 use influxql::ast::{CreateUser, Grant, Privilege as AstPrivilege};
-use influxql::quote_ident;
 use query::error::{ConflictKind, QueryError};
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text_cell};
 use replication::SchemaChanger;
-use storage::{
-    Action, Engine, Privilege, ResourceId, Schema, SchemaChange, StorageError, TaskOwner, User,
-};
+use storage::{Action, Engine, Privilege, SchemaChange, StorageError, User};
 
 use super::permissions;
 use crate::login_names;
@@ -196,67 +193,6 @@ fn must_keep_admin(identity: &Identity, changes: &SchemaChanger) -> bool {
     *identity != Identity::Server && changes.is_clustered()
 }
 
-/// Returns a warning if any continuous queries or tasks run as `user`, because they will fail once the user is dropped.
-pub fn drop_warning(user: &str, engine: &Engine) -> Option<String> {
-    let (queries, tasks) =
-        engine.with_schema(|schema| (owned_queries(user, schema), owned_tasks(user, schema)));
-
-    let mut warnings = Vec::new();
-    if !queries.is_empty() {
-        warnings.push(format!(
-            "these continuous queries run as user {user:?} and will now fail; drop and recreate them \
-             as another user: {}",
-            queries.join(", ")
-        ));
-    }
-    if !tasks.is_empty() {
-        warnings.push(format!(
-            "these tasks run as user {user:?} or with one of that user's tokens, and will now fail \
-             without notifying anybody; take each over as another user, by sending {{}} with PATCH to \
-             /api/v2/tasks/ID: {}",
-            tasks.join(", ")
-        ));
-    }
-    (!warnings.is_empty()).then(|| warnings.join("; "))
-}
-
-fn owned_queries(user: &str, schema: &Schema) -> Vec<String> {
-    let mut names = Vec::new();
-    for database in schema.databases.values() {
-        for query in &database.continuous_queries {
-            if query.owner.as_deref() == Some(user) {
-                names.push(format!(
-                    "{} ON {}",
-                    quote_ident(&query.name),
-                    quote_ident(&database.name)
-                ));
-            }
-        }
-    }
-    names
-}
-
-/// Dropping a user also drops the user's tokens.
-fn owned_tasks(user: &str, schema: &Schema) -> Vec<String> {
-    let organization = &schema.organization;
-    let is_owner = |owner: &TaskOwner| match owner {
-        TaskOwner::Server => false,
-        TaskOwner::User { name, created } => {
-            name == user && schema.user(name).is_ok_and(|user| user.created == *created)
-        }
-        TaskOwner::Token(id) => organization
-            .token(ResourceId(*id))
-            .is_some_and(|token| token.user == user),
-    };
-
-    organization
-        .tasks
-        .values()
-        .filter(|task| is_owner(&task.definition.owner))
-        .map(|task| format!("{:?} (ID {})", task.definition.name, ResourceId(task.id)))
-        .collect()
-}
-
 /// `SHOW USERS`.
 pub fn show(engine: &Engine) -> Vec<SeriesChunk> {
     let mut rows = TableBuilder::new("", &["user", "admin"]);
@@ -289,7 +225,7 @@ pub fn show_grants(user: &str, engine: &Engine) -> Result<Vec<SeriesChunk>, Quer
     Ok(vec![rows.finish()])
 }
 
-fn to_storage_privilege(privilege: AstPrivilege) -> Privilege {
+pub(super) fn to_storage_privilege(privilege: AstPrivilege) -> Privilege {
     match privilege {
         AstPrivilege::Read => Privilege::Read,
         AstPrivilege::Write => Privilege::Write,

@@ -27,7 +27,7 @@ use super::old_names::warn_if_forwarded;
 use super::repairs::RepairLog;
 use super::time_fields::warn_of_time_fields;
 use super::v3::{self, V3Options};
-use crate::clients::{LineFault, Problem, Receipt, find_wrong_times_in};
+use crate::clients::{LineFault, Problem, Receipt, TimeCheck};
 use crate::monitor::{Statistics, metrics};
 
 /// Bodies of at least this size are decoded on blocking threads, not on those that serve connections.
@@ -492,10 +492,10 @@ impl WriteState {
             .map(|memory| memory.reserve(extra_bytes()))
             .transpose()?;
 
-        let wrong_times = if request.has_new_points() {
-            find_wrong_times_in(&batch, request.precision, now_ns)
+        let times = if request.has_new_points() {
+            TimeCheck::for_batch(&batch, request.precision, now_ns)
         } else {
-            None
+            TimeCheck::default()
         };
         let is_altered =
             decoded.repaired_lines > 0 || !decoded.time_fields.measurements().is_empty();
@@ -503,7 +503,7 @@ impl WriteState {
         let report = self
             .write_to_engine(destination, batch, request.origin, &request.delivered_by)
             .await?;
-        receipt.add_outcome(report.rows, wrong_times, &report.rejected.causes());
+        receipt.add_outcome(report.rows, times, &report.rejected.causes());
         if let Some(database) = altered_database
             && report.rows > 0
         {

@@ -53,6 +53,7 @@ pub(super) enum RecordKind {
     UnsettledWrites = b'A',
     PastDeletes = b'D',
     RunGaps = b'J',
+    TokenUses = b'I',
 }
 
 impl RecordKind {

@@ -400,6 +400,28 @@ pub struct V1Login {
 }
 
 impl User {
+    /// Replaces the privilege on a database. Without a database, it makes the user an admin.
+    pub fn grant(&mut self, database: Option<&str>, privilege: Privilege) {
+        match database {
+            None => self.admin = true,
+            Some(database) => {
+                self.privileges.insert(database.to_string(), privilege);
+            }
+        }
+    }
+
+    /// Takes a privilege on a database away. Without a database, it demotes an admin.
+    pub fn revoke(&mut self, database: Option<&str>, privilege: Privilege) {
+        let Some(database) = database else {
+            self.admin = false;
+            return;
+        };
+
+        let current = self.privileges.get(database).copied();
+        let remaining = current.unwrap_or(Privilege::None).without(privilege);
+        self.privileges.insert(database.to_string(), remaining);
+    }
+
     /// The hash of a user who has no password but may own tokens and tasks. No password matches it.
     pub const NO_PASSWORD: &str = "!";
 

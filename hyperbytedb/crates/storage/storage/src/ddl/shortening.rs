@@ -9,6 +9,37 @@ use crate::state::EngineState;
 
 const SECOND_NS: i64 = 1_000_000_000;
 
+/// The duration as a statement takes it.
+fn duration_literal(policy: &Policy) -> String {
+    match policy.duration_ns {
+        0 => "INF".to_string(),
+        duration_ns => format_go_duration(duration_ns),
+    }
+}
+
+/// Describes a change from `old` to the shorter `duration_ns` that has yet to be confirmed. The caller must hold no lock.
+pub(crate) fn preview_shortening(state: &EngineState, old: &Policy, duration_ns: i64) -> String {
+    let take_back = format!("set the duration to {} again", duration_literal(old));
+    let outlook = if !state.config.retention.enabled {
+        format!(
+            "They stay on disk, because retention.enabled is false. To get them back, {take_back}"
+        )
+    } else if lacks_room_for_holds(state) {
+        "A disk is short of space, so they are deleted at once and for good".to_string()
+    } else {
+        format!(
+            "To get them back, {take_back} within {}. After that they are deleted for good, or earlier if a disk runs short",
+            format_go_duration(hold_ns(state))
+        )
+    };
+
+    format!(
+        "retention policy {:?} has points older than {}, which queries will stop returning at once. {outlook}",
+        old.name,
+        format_go_duration(duration_ns)
+    )
+}
+
 /// Describes a change from `old` to the shorter `duration_ns` that takes effect now. The caller must hold no lock.
 pub(crate) fn describe_shortening(
     state: &EngineState,
@@ -16,11 +47,7 @@ pub(crate) fn describe_shortening(
     old: &Policy,
     duration_ns: i64,
 ) -> String {
-    let old_duration = match old.duration_ns {
-        0 => "INF".to_string(),
-        old_ns => format_go_duration(old_ns),
-    };
-
+    let old_duration = duration_literal(old);
     let outlook = if !state.config.retention.enabled {
         format!(
             "They stay on disk, because retention.enabled is false. To take the change back, set the duration to \
@@ -43,9 +70,12 @@ pub(crate) fn describe_shortening(
     )
 }
 
+fn hold_ns(state: &EngineState) -> i64 {
+    i64::try_from(state.config.retention.hold.as_nanos()).unwrap_or(i64::MAX)
+}
+
 /// The end of a hold that begins now, rounded down to a second.
 fn hold_end_ns(state: &EngineState) -> i64 {
-    let hold_ns = i64::try_from(state.config.retention.hold.as_nanos()).unwrap_or(i64::MAX);
-    let end_ns = state.clock.now_ns().saturating_add(hold_ns);
+    let end_ns = state.clock.now_ns().saturating_add(hold_ns(state));
     end_ns - end_ns.rem_euclid(SECOND_NS)
 }

@@ -77,13 +77,10 @@ pub(crate) fn grant(
     privilege: Privilege,
 ) -> Result<()> {
     change_user(state, context, name, |schema, user| {
-        match database {
-            None => user.admin = true,
-            Some(database) => {
-                schema.database(database)?;
-                user.privileges.insert(database.to_string(), privilege);
-            }
+        if let Some(database) = database {
+            schema.database(database)?;
         }
+        user.grant(database, privilege);
         Ok(())
     })
 }
@@ -98,9 +95,7 @@ pub(crate) fn revoke(
 ) -> Result<()> {
     change_user(state, context, name, |schema, user| {
         schema.database(database)?;
-        let current = user.privileges.get(database).copied();
-        let remaining = current.unwrap_or(Privilege::None).without(privilege);
-        user.privileges.insert(database.to_string(), remaining);
+        user.revoke(Some(database), privilege);
         Ok(())
     })
 }

@@ -11,7 +11,7 @@ use crate::catalog::run_gaps::RunGaps;
 use crate::catalog::snapshot::SchemaSnapshot;
 use crate::clock::Version;
 use crate::ddl::apply::{RaftEntry, RaftEntryContent};
-use crate::ddl::shortening::describe_shortening;
+use crate::ddl::shortening::{describe_shortening, preview_shortening};
 use crate::ddl::{self, ChangeContext};
 use crate::engine::Engine;
 use crate::error::Result;
@@ -85,6 +85,34 @@ impl Engine {
         policy: &str,
         duration_ns: i64,
     ) -> Option<String> {
+        let old = self.policy_losing_points(database, policy, duration_ns)?;
+        Some(describe_shortening(
+            &self.state,
+            database,
+            &old,
+            duration_ns,
+        ))
+    }
+
+    /// Like [`Self::shortening_warning`], for somebody who has yet to confirm the change.
+    #[must_use]
+    pub fn shortening_preview(
+        &self,
+        database: &str,
+        policy: &str,
+        duration_ns: i64,
+    ) -> Option<String> {
+        let old = self.policy_losing_points(database, policy, duration_ns)?;
+        Some(preview_shortening(&self.state, &old, duration_ns))
+    }
+
+    /// The policy as it is now, if this duration would hide some of its points.
+    fn policy_losing_points(
+        &self,
+        database: &str,
+        policy: &str,
+        duration_ns: i64,
+    ) -> Option<Policy> {
         let (old, tables) = self.with_schema(|schema| {
             let old = schema.database(database).ok()?.policy(Some(policy)).ok()?;
             Some((old.clone(), schema.tables(Some(database))))
@@ -106,7 +134,7 @@ impl Engine {
             .map(|table| table.name())
             .filter(|name| name.policy == old.name)
             .any(|name| self.may_have_points(&name, hidden, &budget));
-        hides_points.then(|| describe_shortening(&self.state, database, &old, duration_ns))
+        hides_points.then_some(old)
     }
 
     /// Also returns true if files overlap `time` that cannot be read, or not within the budget.

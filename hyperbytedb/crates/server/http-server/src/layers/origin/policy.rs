@@ -21,6 +21,7 @@
 //! Credentials are no proof of a trusted page if they are Basic, because a browser adds a password that it remembers
 //! to the requests of any page. It shows that page no response, since we never allow credentials in CORS.
 
+use http_common::CONSOLE_HEADER;
 use http_common::origins::{AllowedOrigins, PageOrigin, Site};
 use hyper::header::{
     ACCEPT, ACCEPT_LANGUAGE, AUTHORIZATION, AsHeaderName, CONNECTION, HOST, ORIGIN,
@@ -29,8 +30,6 @@ use hyper::header::{FORWARDED, HeaderName, REFERER, USER_AGENT};
 use hyper::{HeaderMap, Method, Request};
 use url::Host;
 
-/// A header that the web console sends. It proves that the request is same-origin, even if a proxy has replaced `Host`.
-pub const CONSOLE_HEADER: &str = "x-hyperbytedb-console";
 /// Parsed once, because every request looks it up.
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 const FETCH_MODE: &str = "sec-fetch-mode";
