@@ -2,6 +2,8 @@
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
+import { transform } from 'lightningcss'
+import { OLDEST_BROWSERS } from './browsers.mjs'
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url))
 const { dependencies } = JSON.parse(readFileSync(here('package.json'), 'utf8'))
@@ -13,13 +15,27 @@ const OPTIONS = {
   format: 'esm',
   bundle: true,
   minify: true,
-  target: ['es2022'],
+  target: Object.entries(OLDEST_BROWSERS).map(([name, version]) => `${name}${version.join('.')}`),
+  // esbuild would leave such a pattern to fail in the browser.
+  logOverride: { 'unsupported-regexp': 'error' },
   // Their texts are on a page of their own.
   legalComments: 'none',
   define: { LICENCES: JSON.stringify(Object.fromEntries(Object.keys(dependencies).map(licence))) },
   metafile: true,
   outdir: 'out',
   write: false,
+}
+
+/** Rewrites what the oldest browsers lack and esbuild keeps, above all `light-dark()`. */
+function lowerStyle(style) {
+  const versions = Object.entries(OLDEST_BROWSERS).map(([name, [major, minor]]) => [name, (major << 16) | (minor << 8)])
+  const options = {
+    filename: 'main.css',
+    code: Buffer.from(style),
+    minify: true,
+    targets: Object.fromEntries(versions),
+  }
+  return transform(options).code.toString()
 }
 
 /** The texts of the page's style and script. */
@@ -32,5 +48,5 @@ export async function bundles() {
   }
 
   const text = (end) => outputFiles.find(({ path }) => path.endsWith(end)).text.trim()
-  return { style: text('.css'), script: text('.js') }
+  return { style: lowerStyle(text('.css')), script: text('.js') }
 }

@@ -6,6 +6,7 @@ import { ChangeDialog } from './parts/change'
 import { Navigation } from './parts/navigation'
 import { PageGuard } from './parts/page-guard'
 import { SignInDialog } from './parts/sign-in'
+import { LastWarnings } from './parts/warnings'
 import { route } from './route'
 import { useShared } from './shared'
 
@@ -28,6 +29,7 @@ export function App() {
       <main id="main" tabIndex={-1}>
         {id !== 'overview' && <OpenToAll />}
         <Health />
+        <LastWarnings />
         <PageGuard title={title} requirement={requirement}>
           {h(component, { key: id, parameters })}
         </PageGuard>

@@ -26,7 +26,10 @@ export function duration(ms: number): string {
   const seconds = ms / 1000
   if (seconds < 120) return `${rounded(seconds)} s`
   if (seconds < 7200) return `${Math.round(seconds / 60)} min`
-  return seconds < 172_800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86_400)} days`
+  if (seconds < 172_800) return `${Math.round(seconds / 3600)} h`
+
+  const days = seconds / 86_400
+  return days < 730 ? `${Math.round(days)} days` : `${Math.round(days / 365.25)} years`
 }
 
 /** `5 min ago`, `in 2 h`. */

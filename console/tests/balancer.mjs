@@ -27,11 +27,38 @@ async function visitTwoPages(page) {
   equal(await page.getByRole('dialog').count(), 0)
 }
 
+/** Each member knows only its own clients and its own uses of a token, and both pages say so. */
+async function visitClientsAndTokens(page) {
+  const permissions = [{ action: 'write', resource: { type: 'buckets' } }]
+  const { token } = await members[0].send(
+    '/api/v2/authorizations',
+    JSON.stringify({ description: 'porch', permissions }),
+  )
+  for (const [index, { url }] of members.entries()) {
+    const headers = { Authorization: `Token ${token}`, 'User-Agent': `sensor-${index}` }
+    const write = () => fetch(`${url}/api/v2/write?bucket=shared`, { method: 'POST', headers, body: 'air v=1 4312' })
+    await eventually(async () => (await write()).status, 204, 'the member knows the token')
+  }
+
+  await go(page, 'clients')
+  await page.getByText('Each node of the cluster lists only its own clients').waitFor()
+  await page.getByText('If the client has no clock').waitFor()
+  const agents = await page.getByText(/^sensor-\d$/).allTextContents()
+  equal(new Set(agents).size, 1)
+
+  await go(page, 'tokens')
+  await page
+    .getByRole('row', { name: /^porch/ })
+    .getByText(/(now|ago) on this node$/)
+    .waitFor()
+}
+
 async function test(page) {
   await signIn(page, members[0])
   deepEqual(await statusesOf(await storedKeys(page)), [200, 200, 200])
   await page.reload()
   await visitTwoPages(page)
+  await visitClientsAndTokens(page)
 
   // A member that has restarted knows no session, and the page has no password any more.
   const headers = { Authorization: `Session ${(await storedKeys(page)).join(',')}` }

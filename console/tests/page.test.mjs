@@ -1,8 +1,10 @@
-import { equal, ok } from 'node:assert/strict'
+import { deepEqual, equal, ok } from 'node:assert/strict'
 import { readdirSync, readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { page } from '../build.mjs'
+import { bundles } from '../bundle.mjs'
+import { unsupportedCalls } from './browser-support.mjs'
 
 /** More would make the first visit slow on a phone. */
 const SIZE_MAX = 250_000
@@ -26,4 +28,13 @@ test('text never becomes HTML', () => {
       name,
     )
   }
+})
+
+test('the page uses nothing that the oldest browsers lack', async () => {
+  const tooNew = 'AbortSignal.timeout(1);list.toSorted();list.at(0);new URLPattern();requestIdleCallback(f)'
+  deepEqual(unsupportedCalls(tooNew), ['URLPattern', 'AbortSignal.timeout', 'requestIdleCallback', 'toSorted'])
+
+  const { script, style } = await bundles()
+  deepEqual(unsupportedCalls(script), [])
+  ok(!style.includes('light-dark('))
 })

@@ -7,6 +7,8 @@ export interface Change {
   warnings?: string[]
   /** Whether it deletes something. */
   isDestructive?: boolean
+  /** Whether it may cut off tokens or jobs, or hide points. The node is then asked before the user can confirm. */
+  hasSideEffects?: boolean
   /** Makes a change that InfluxQL cannot express. `statement` then only describes its request. */
   send?(): Promise<unknown>
 }

@@ -17,7 +17,8 @@ export interface PolicyInput {
   isDefault: boolean
 }
 
-const NEW_DEFAULT = 'Writes and queries that name no policy will use this one. No points are moved into it.'
+const NEW_DEFAULT =
+  'Writes and queries that name no policy will use this one, if their client has the right to. No points are moved into it.'
 
 /** The node refuses most of these names too, but says only "invalid name". */
 function nameProblem(name: string): string | undefined {
@@ -53,7 +54,8 @@ export function planNewPolicy(database: string, { name, duration, isDefault }: P
   const parsed = parseDuration(duration)
   if ('problem' in parsed) return parsed
   const options = `DURATION ${durationLiteral(parsed.ms)} REPLICATION 1${isDefault ? ' DEFAULT' : ''}`
-  return { statement: `CREATE ${policyClause(database, name)} ${options}`, warnings: isDefault ? [NEW_DEFAULT] : [] }
+  const statement = `CREATE ${policyClause(database, name)} ${options}`
+  return { statement, warnings: isDefault ? [NEW_DEFAULT] : [], hasSideEffects: isDefault }
 }
 
 export function planPolicyChange(database: string, policy: RetentionPolicy, input: PolicyInput): Plan {
@@ -66,7 +68,9 @@ export function planPolicyChange(database: string, policy: RetentionPolicy, inpu
   const isShorter = isNewDuration && (ms || Infinity) < (policy.durationMs || Infinity)
   if (isNewDuration) options.push(`DURATION ${durationLiteral(ms)}`)
   if (isShorter) {
-    warnings.push(`This permanently deletes the points of this policy that are older than ${describeDuration(ms)}.`)
+    warnings.push(
+      `From now on, the node deletes the points of this policy that are older than ${describeDuration(ms)}.`,
+    )
     // The node refuses a duration that is shorter than the shard duration.
     if (ms < policy.shardDurationMs) options.push(`SHARD DURATION ${durationLiteral(defaultShardDuration(ms))}`)
   }
@@ -76,11 +80,16 @@ export function planPolicyChange(database: string, policy: RetentionPolicy, inpu
   }
   if (!options.length) return { problem: 'Nothing has changed.' }
   const statement = `ALTER ${policyClause(database, policy.name)} ${options.join(' ')}`
-  return { statement, warnings, isDestructive: isShorter }
+  return { statement, warnings, isDestructive: isShorter, hasSideEffects: warnings.length > 0 }
 }
 
 export function planPolicyDrop(database: string, policy: RetentionPolicy): Plan {
   const warnings = ['This permanently deletes all points of this policy.']
   if (policy.isDefault) warnings.push('Writes that name no policy will fail until another policy is the default.')
-  return { statement: `DROP ${policyClause(database, policy.name)}`, warnings, isDestructive: true }
+  return {
+    statement: `DROP ${policyClause(database, policy.name)}`,
+    warnings,
+    isDestructive: true,
+    hasSideEffects: true,
+  }
 }

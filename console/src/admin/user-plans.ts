@@ -62,9 +62,9 @@ export function lastAdminProblem(name: string, { users, self }: UserContext): st
 export function planUserDrop(name: string, context: UserContext): Plan {
   const problem = lastAdminProblem(name, context)
   if (problem) return { problem }
-  const warnings = ['Clients that use this user will be refused, and continuous queries that it created will fail.']
+  const warnings = ['Clients that use this user will be refused. This cannot be undone.']
   if (name === context.self) warnings.push('You will be signed out.')
-  return { statement: `DROP USER ${identifier(name)}`, warnings, isDestructive: true }
+  return { statement: `DROP USER ${identifier(name)}`, warnings, isDestructive: true, hasSideEffects: true }
 }
 
 export function planPrivileges(user: User, edits: PrivilegeEdits, context: UserContext): Plan {
@@ -87,5 +87,6 @@ export function planPrivileges(user: User, edits: PrivilegeEdits, context: UserC
     statements.push(`REVOKE ALL PRIVILEGES FROM ${name}`)
     if (user.name === context.self) warnings.push('You will no longer be able to manage users.')
   }
-  return statements.length ? { statement: statements.join(';\n'), warnings } : { problem: 'Nothing has changed.' }
+  if (statements.length === 0) return { problem: 'Nothing has changed.' }
+  return { statement: statements.join(';\n'), warnings, hasSideEffects: true }
 }

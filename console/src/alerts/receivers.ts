@@ -38,7 +38,11 @@ export const withNewUrl = (kind: ReceiverKind, chat = '', newUrl = ''): Receiver
 })
 
 function originOf(url: string): string | undefined {
-  return /^https?:\/\//i.test(url) && URL.canParse(url) ? new URL(url).origin : undefined
+  try {
+    return /^https?:\/\//i.test(url) ? new URL(url).origin : undefined
+  } catch {
+    return undefined
+  }
 }
 
 export function receiverProblem({ kind, chat, newUrl }: Receiver): string | undefined {

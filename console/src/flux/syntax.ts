@@ -2,7 +2,7 @@ import type { Kind } from '../influxql/tokens'
 
 export const FLUX_KEYWORDS = new Set('and else exists if import not option or package return then with'.split(' '))
 
-const RANGE_VARIABLE: [Kind, RegExp] = ['variable', /(?<!\.)v\.(?:timeRangeStart|timeRangeStop|windowPeriod)\b/y]
+const RANGE_VARIABLE: [Kind, RegExp] = ['variable', /v\.(?:timeRangeStart|timeRangeStop|windowPeriod)\b/y]
 
 /** A quote that is not closed extends to the end of the text. */
 const PATTERNS: [Kind, RegExp][] = [

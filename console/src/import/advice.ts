@@ -28,7 +28,8 @@ const TOKEN = new RegExp(`${QUOTED.source}|--([a-z-]+)(?: (${SHELL_WORD.source}|
 
 const unquote = (word: string): string => word.replace(/^'(.*)'$/s, '$1').replaceAll("'\\''", "'")
 const unescapeItem = (item: string): string => item.replaceAll('\\,', ',')
-const splitList = (list: string): string[] => list.split(/(?<!\\),/).map(unescapeItem)
+const splitList = (list: string): string[] =>
+  [...`${list},`.matchAll(/((?:\\,(?!$)|[^,])*),/g)].map(([, item = '']) => unescapeItem(item))
 const rolesOf = (list: string, role: Role): [string, Role][] => splitList(list).map((column) => [column, role])
 
 function proposeOption(name: string, label: string, value: string): AdvicePart {

@@ -60,7 +60,8 @@ export function tokens(text: string, language: Language = 'influxql'): Token[] {
     let token: Token = { kind: 'symbol', text: text[at]!, from: at, to: at + 1 }
     for (const [kind, pattern] of patterns) {
       const part = match(pattern, text, at)
-      if (!part) continue
+      const isFluxMember = language === 'flux' && kind === 'variable' && text[at - 1] === '.'
+      if (!part || isFluxMember) continue
       const isKeyword = kind === 'word' && keywords.has(language === 'flux' ? part : part.toUpperCase())
       token = { kind: isKeyword ? 'keyword' : kind, text: part, from: at, to: at + part.length }
       break

@@ -1,11 +1,11 @@
 import type { JSX } from 'preact'
 import { useCurrent } from '../current'
 import { count, counted, distance, moment } from '../format'
-import { Command } from '../parts/command'
+import { Command, useCommandOptions } from '../parts/command'
 import { type Column, List } from '../parts/list'
 import { Page } from '../parts/page'
 import { withCommands } from '../parts/with-commands'
-import { type Client, type ClientReport, loadClients } from '../server/clients'
+import { type Client, type ClientProblem, type ClientReport, loadClients } from '../server/clients'
 
 const POLL_INTERVAL_MS = 5000
 
@@ -54,8 +54,8 @@ function Points({ client: { points, refused_points, refused_requests } }: { clie
   )
 }
 
-function LastProblem({ client: { problem } }: { client: Client }): JSX.Element {
-  if (!problem) return <span class="faint">none</span>
+function ProblemText({ problem }: { problem: ClientProblem }): JSX.Element {
+  const options = useCommandOptions()
 
   return (
     <div class="client-problem">
@@ -63,8 +63,26 @@ function LastProblem({ client: { problem } }: { client: Client }): JSX.Element {
         <When time={problem.time} />: {problem.cause}
       </p>
       <p>{withCommands(problem.advice)}</p>
-      {problem.command && <Command key={problem.command} text={problem.command} />}
+      {problem.command && <Command key={problem.command} text={`${problem.command} ${options}`} />}
     </div>
+  )
+}
+
+function Problems({ client: { problem, earlier_problems = [], clock_warning } }: { client: Client }): JSX.Element {
+  if (!problem && !clock_warning) return <span class="faint">none</span>
+
+  const problems = problem ? [problem, ...earlier_problems] : []
+  return (
+    <>
+      {clock_warning && (
+        <div class="client-problem">
+          <p class="doubtful">{clock_warning}</p>
+        </div>
+      )}
+      {problems.map((problem) => (
+        <ProblemText key={problem.cause} problem={problem} />
+      ))}
+    </>
   )
 }
 
@@ -72,8 +90,9 @@ const COLUMNS: Column<Client>[] = [
   { name: 'Client', kind: 'long', cell: (client) => <Sender client={client} /> },
   { name: 'Writes to', kind: 'long', cell: (client) => <Target client={client} /> },
   { name: 'Last write', cell: ({ last_write }) => (last_write === null ? 'never' : <When time={last_write} />) },
+  { name: 'Newest point', cell: ({ newest_point }) => newest_point && <When time={newest_point} /> },
   { name: 'Points', kind: 'number', cell: (client) => <Points client={client} /> },
-  { name: 'Last problem', kind: 'long', cell: (client) => <LastProblem client={client} /> },
+  { name: 'Problems', kind: 'long', cell: (client) => <Problems client={client} /> },
 ]
 
 const idOf = ({ address, forwarded_for, user, token_id, agent, route, database, policy }: Client): string =>

@@ -49,7 +49,7 @@ function DatabaseTools({ database }: { database: string }): JSX.Element {
     const lead = `This permanently deletes the database “${database}”, with all its points and continuous queries.`
     const run = (): Promise<unknown> => execute({ text: statement, target: { database }, isConfirmed: true })
 
-    if (await ask({ action: 'Drop database', statement, lead, run })) go('overview')
+    if (await ask({ action: 'Drop database', statement, lead, run, isInfluxql: true })) go('overview')
   }
   return (
     <>

@@ -2,7 +2,7 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { distance, moment } from '../format'
 import { useLoaded } from '../loaded'
-import { askFirst } from '../parts/change'
+import { ask } from '../parts/change'
 import { List } from '../parts/list'
 import { NewTokenDialog } from '../parts/new-token'
 import { Page } from '../parts/page'
@@ -14,11 +14,37 @@ import { describePermission, describeRevocation, loadTokens, revokeToken, type T
 
 const POLL_INTERVAL_MS = 10_000
 
-function lastUseText(id: string, report: ClientReport | undefined): string {
+const recordedSince = (report: ClientReport): number => Date.parse(report.tokens_since ?? report.since)
+
+function lastUseText({ id, createdAt }: Token, report: ClientReport | undefined): string {
   if (!report) return 'unknown'
 
   const use = report.tokens.find((token) => token.id === id)
-  return use ? distance(Date.parse(use.last_use)) : `not since ${moment(Date.parse(report.since))}`
+  const since = Math.max(recordedSince(report), Date.parse(createdAt))
+  const text = use ? distance(Date.parse(use.last_use)) : `not since ${moment(since)}`
+  return report.is_cluster ? `${text} on this node` : text
+}
+
+function TokenStatus({ token, report }: { token: Token; report: ClientReport | undefined }): JSX.Element {
+  const isHeldBack = token.status === 'active' && report?.held_back_tokens?.includes(token.id)
+  if (!isHeldBack) return <span>{token.status}</span>
+
+  return (
+    <>
+      <span class="bad">held back</span>
+      <small>{token.user} lacks some of its rights</small>
+    </>
+  )
+}
+
+function confirmRevocation({ id, description, user }: Token): Promise<boolean> {
+  const name = description ? `“${description}”` : 'without a description'
+  return ask({
+    action: 'Revoke token',
+    lead: `The token ${name} of ${user} will be refused, and tasks and alerts that run with it will fail. This cannot be undone.`,
+    statement: describeRevocation(id),
+    run: () => revokeToken(id),
+  })
 }
 
 export function Tokens(): JSX.Element {
@@ -31,8 +57,8 @@ export function Tokens(): JSX.Element {
     setCreating(false)
     loaded.again()
   }
-  const revoke = async ({ id }: Token): Promise<void> => {
-    if (await askFirst('Revoke token', describeRevocation(id), () => revokeToken(id))) loaded.again()
+  const revoke = async (token: Token): Promise<void> => {
+    if (await confirmRevocation(token)) loaded.again()
   }
   const revokeButton = (token: Token): JSX.Element => (
     <button type="button" aria-label={`Revoke token ${token.description || token.id}`} onClick={() => revoke(token)}>
@@ -64,8 +90,9 @@ export function Tokens(): JSX.Element {
             cell: ({ description, id }) => [description, <small key="id">{id}</small>],
           },
           { name: 'User', cell: ({ user }) => user },
-          { name: 'Status', cell: ({ status }) => status },
-          { name: 'Last use', cell: ({ id }) => lastUseText(id, uses) },
+          { name: 'Status', cell: (token) => <TokenStatus token={token} report={uses} /> },
+          { name: 'Created', cell: ({ createdAt }) => moment(Date.parse(createdAt)) },
+          { name: 'Last use', cell: (token) => lastUseText(token, uses) },
           {
             name: 'Rights',
             kind: 'long',
@@ -77,7 +104,7 @@ export function Tokens(): JSX.Element {
       />
       {uses && Boolean(loaded.value?.length) && (
         <p class="note">
-          This node knows the last uses since it started at {moment(Date.parse(uses.since))}.
+          This node has recorded the last uses since {moment(recordedSince(uses))}.
           {uses.is_cluster && ' It does not know of those on the other nodes of the cluster.'}
         </p>
       )}

@@ -3,6 +3,7 @@ import { execute, type Target } from '../server/query'
 import { Shared, useShared } from '../shared'
 import { Modal } from './modal'
 import { Problem } from './problem'
+import { Consequences, useConsequences } from './warnings'
 
 interface Change {
   statement: string
@@ -10,6 +11,8 @@ interface Change {
   action: string
   /** The sentence above the statement. */
   lead: string
+  /** The node can say what else a statement of InfluxQL would break. */
+  isInfluxql?: boolean
   run(): Promise<unknown>
   end(isDone: boolean): void
 }
@@ -41,7 +44,8 @@ export function askToRun(statement: string, target: Target): Promise<boolean> {
     : ''
   const deletes = /\bdelete\b|\bdrop\s+(series|measurement)\b/i.test(statement)
   const reach = deletes ? ' Points may be deleted in all retention policies, not only the selected one.' : ''
-  return ask({ action: 'Run', statement, run: async () => {}, lead: `These statements make changes.${scope}${reach}` })
+  const lead = `These statements make changes.${scope}${reach}`
+  return ask({ action: 'Run', statement, run: async () => {}, lead, isInfluxql: target.language !== 'sql' })
 }
 
 export function ask(request: Omit<Change, 'end'>): Promise<boolean> {
@@ -59,7 +63,8 @@ export function ChangeDialog() {
   return asked ? <Confirmation key={asked.statement} {...asked} /> : null
 }
 
-function Confirmation({ statement, action, lead, run, end }: Change) {
+function Confirmation({ statement, action, lead, isInfluxql, run, end }: Change) {
+  const consequences = useConsequences(isInfluxql ? statement : undefined)
   const [error, setError] = useState<Error>()
   const [isRunning, setRunning] = useState(false)
   const confirm = async () => {
@@ -78,6 +83,7 @@ function Confirmation({ statement, action, lead, run, end }: Change) {
       <pre class="statement" tabIndex={0}>
         {statement}
       </pre>
+      <Consequences loaded={consequences} />
       <Problem error={error} />
       <footer>
         <button type="button" autofocus onClick={() => end(false)}>
@@ -86,7 +92,7 @@ function Confirmation({ statement, action, lead, run, end }: Change) {
         <button
           type="button"
           class={/^(Drop|Delete|Kill|Overwrite|Remove|Run)/.test(action) ? 'danger' : 'primary'}
-          disabled={isRunning}
+          disabled={isRunning || consequences.isLoading}
           onClick={confirm}
         >
           {action}

@@ -5,9 +5,8 @@ import { type Loaded, useLoaded } from '../loaded'
 import { readPreference, writePreference } from '../preferences'
 import { link } from '../route'
 import { useSession } from '../server/access'
-import { clientUrl, isOnSameMachine, json } from '../server/request'
-import { word } from '../shell'
-import { Command } from './command'
+import { isOnSameMachine, json } from '../server/request'
+import { Command, useCommandOptions } from './command'
 
 const POLL_INTERVAL_MS = 10_000
 /** Several nodes may share an origin behind a proxy. */
@@ -49,7 +48,7 @@ export function AuthenticationNotice(): JSX.Element | null {
 /** The node cannot know of a snapshot of its disk, so its owner can dismiss this. */
 export function BackupNotice(): JSX.Element | null {
   const { value } = usePrecautions()
-  const user = useSession().session?.user
+  const options = useCommandOptions()
   const [isDismissed, setDismissed] = useState(readPreference(DISMISSED) !== undefined)
   if (!value || value.has_s3_mirror || value.has_made_backup || isDismissed) return null
 
@@ -63,9 +62,7 @@ export function BackupNotice(): JSX.Element | null {
         This node knows of no backup since it started. To make one, put a directory on another disk in place of{' '}
         <code>~/backups</code>:
       </p>
-      <Command
-        text={`hyperbytedb backup --url ${word(clientUrl())}${user ? ` --user ${word(user)}` : ''} --to ~/backups`}
-      />
+      <Command text={`hyperbytedb backup ${options} --to ~/backups`} />
       <button type="button" class="quiet" onClick={dismiss}>
         Dismiss
       </button>

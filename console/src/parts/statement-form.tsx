@@ -4,6 +4,7 @@ import type { Plan } from '../admin/plan'
 import { execute } from '../server/query'
 import { Modal } from './modal'
 import { Problem } from './problem'
+import { Consequences, useConsequences } from './warnings'
 
 interface FormProps {
   /** The text of the submit button. */
@@ -48,9 +49,11 @@ export function StatementForm({
   const [error, setError] = useState<Error>()
   const [isRunning, setRunning] = useState(false)
   const change = 'problem' in plan ? undefined : plan
+  const consequences = useConsequences(change?.hasSideEffects ? change.statement : undefined)
+  const isWaiting = isRunning || consequences.isLoading
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault()
-    if (!change || isRunning) return
+    if (!change || isWaiting) return
     setError(undefined)
     setRunning(true)
     try {
@@ -74,6 +77,7 @@ export function StatementForm({
       {children}
       <div aria-live="polite">
         <Preview plan={plan} />
+        <Consequences loaded={consequences} />
       </div>
       <Problem error={error} />
       <footer>
@@ -82,7 +86,7 @@ export function StatementForm({
             Cancel
           </button>
         )}
-        <button type="submit" class={change?.isDestructive ? 'danger' : 'primary'} disabled={!change || isRunning}>
+        <button type="submit" class={change?.isDestructive ? 'danger' : 'primary'} disabled={!change || isWaiting}>
           {action}
         </button>
       </footer>

@@ -69,16 +69,18 @@ export class Account implements StoredSession {
   /** Signs in until several answers in a row have brought no new session. */
   private async openSessions(password: string): Promise<void> {
     const before = this.keys
-    const signal = AbortSignal.timeout(SIGN_IN_LIMIT_MS)
+    const limit = new AbortController()
+    const timer = setTimeout(() => limit.abort(), SIGN_IN_LIMIT_MS)
 
     try {
       let triesLeft = BALANCER_TRIES
       for (let count = 0; triesLeft > 0 && count < BALANCER_TRIES * KEYS_MAX && this.opensSessions; count++) {
-        triesLeft = (await this.openSession(password, signal)) ? BALANCER_TRIES : triesLeft - 1
+        triesLeft = (await this.openSession(password, limit.signal)) ? BALANCER_TRIES : triesLeft - 1
       }
     } catch {
       // The password goes on working, and a later request tries again.
     }
+    clearTimeout(timer)
 
     if (this.keys === before) this.pausedUntil = performance.now() + PAUSE_AFTER_NO_SESSION_MS
   }

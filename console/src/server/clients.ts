@@ -23,10 +23,14 @@ export interface Client {
   database: string
   policy: string
   last_write: string | null
+  /** The newest timestamp of the last write. A member of the previous release sends none of the optional members. */
+  newest_point?: string | null
+  clock_warning?: string | null
   points: number
   refused_requests: number
   refused_points: number
   problem: ClientProblem | null
+  earlier_problems?: ClientProblem[]
 }
 
 export interface ClientReport {
@@ -35,6 +39,9 @@ export interface ClientReport {
   forgotten: number
   clients: Client[]
   tokens: { id: string; last_use: string }[]
+  tokens_since?: string
+  /** The ids of the tokens whose user lacks some of their rights. */
+  held_back_tokens?: string[]
 }
 
 export const loadClients = (signal?: AbortSignal): Promise<ClientReport> => json('api/v1/clients', { signal })

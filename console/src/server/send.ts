@@ -13,6 +13,9 @@ export interface Call {
 
 export const noAnswer = (): RequestError => new RequestError(0, `${nodeUrl()} does not answer. Is the node running?`)
 
+const needsProxyLogin = (): RequestError =>
+  new RequestError(0, 'A proxy in front of the node redirects this page, probably to its login. Reload the page.')
+
 /** Returns a response of any status. */
 export async function send(path: string, call: Call, authorization?: string): Promise<Response> {
   const url = new URL(path, nodeUrl())
@@ -26,11 +29,11 @@ export async function send(path: string, call: Call, authorization?: string): Pr
   headers.set('X-Hyperbytedb-Console', '1')
   if (authorization) headers.set('Authorization', authorization)
 
-  try {
-    // With credentials of its own, the browser would open a form of its own.
-    return await fetch(url, { ...call, headers, credentials: 'omit', cache: 'no-store' })
-  } catch (error) {
-    if (call.signal?.aborted) throw error
-    throw noAnswer()
-  }
+  // A proxy with a login of its own needs its cookie, and redirects once that has expired. The node's API does not.
+  const options: RequestInit = { ...call, headers, credentials: 'same-origin', redirect: 'manual', cache: 'no-store' }
+  const response = await fetch(url, options).catch((error) => {
+    throw call.signal?.aborted ? error : noAnswer()
+  })
+  if (response.type === 'opaqueredirect') throw needsProxyLogin()
+  return response
 }

@@ -15,6 +15,7 @@ export interface Token {
   status: 'active' | 'inactive'
   description: string
   permissions: Permission[]
+  createdAt: string
 }
 
 export type NewToken = Pick<Token, 'description' | 'permissions'>

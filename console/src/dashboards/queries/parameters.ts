@@ -19,7 +19,7 @@ export const parameterNames = (statement: string, language?: Language): string[]
 export const namesInPatterns = (statement: string, language?: Language): string[] =>
   tokens(statement, language)
     .filter(({ kind }) => kind === 'regex')
-    .flatMap(({ text }) => [...text.matchAll(/(?<!\\)\$\{?(\w+)/g)].map(([, name = '']) => name))
+    .flatMap(({ text }) => [...text.matchAll(/\\\$|\$\{?(\w+)/g)].flatMap(([, name]) => name ?? []))
 
 /** The names in strings such as `'$room'`, where Grafana would insert a value too. */
 export const quotedNames = (statement: string, language?: Language): string[] =>

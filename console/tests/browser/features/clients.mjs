@@ -15,11 +15,24 @@ export async function overview_leads_to_a_client_with_a_problem_and_its_token_sh
   const body = `porch t=1 ${Math.floor(Date.now() / 1000)}`
   ok((await fetch(`${node.url}/api/v2/write?bucket=${DATABASE}`, { method: 'POST', headers, body })).ok)
 
+  await fetch(`${node.url}/api/v2/write?bucket=${DATABASE}`, { method: 'POST', headers, body: 'broken' })
+  const reset = { method: 'POST', headers: { ...headers, 'User-Agent': 'reset-clock' }, body: 'porch t=1 946684860' }
+  ok((await fetch(`${node.url}/api/v2/write?bucket=${DATABASE}&precision=s`, reset)).ok)
+
   const test = async (page) => {
     await page.getByRole('link', { name: /had a problem/ }).click()
     const first = page.getByRole('row').nth(1)
-    for (const text of [HOSTILE, 'token porch', 'precision=s', 'time * 1000000000'])
+    for (const text of [
+      HOSTILE,
+      'token porch',
+      'precision=s',
+      'time * 1000000000',
+      `--url ${node.url}`,
+      'cannot be parsed',
+    ])
       await first.getByText(text).waitFor()
+    for (const text of [/^\d+ years ago$/, /years behind/])
+      await page.getByRole('row', { name: 'reset-clock' }).getByText(text).waitFor()
     await assertAccessible(page, 'clients')
 
     await go(page, 'tokens')

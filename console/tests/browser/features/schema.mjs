@@ -53,11 +53,11 @@ export const schema_forms_create_and_alter_databases_and_policies = (browser, no
     await button(page, `Alter policy ${POLICY}`).click()
     await field(dialog, 'Duration').fill('INF')
     await dialog.getByText('DURATION INF').waitFor()
-    equal(await dialog.getByText('permanently deletes').count(), 0)
+    equal(await dialog.getByText('deletes the points').count(), 0)
     // This is shorter than the shard duration, too.
     await field(dialog, 'Duration').fill('36h')
     await dialog.getByRole('checkbox').check()
-    await dialog.getByText(/permanently deletes .* older than 1 day 12 hours/).waitFor()
+    await dialog.getByText(/deletes the points .* older than 1 day 12 hours/).waitFor()
     await assertAccessible(page, 'schema-alter-policy')
     await submit(page, 'Alter policy')
     await page.getByRole('cell', { name: '1 day 12 hours' }).waitFor()
