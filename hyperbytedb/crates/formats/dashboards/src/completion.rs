@@ -1,6 +1,7 @@
 //! Adds the options without which InfluxDB refuses a template. Its rules are in `pkger/parser_models.go`.
 //!
-//! The added values are those that the console assumes, so a completed dashboard is still the same dashboard.
+//! The added values are those that the console assumes, so a completed dashboard is still the same dashboard. The limits
+//! of a gauge are the exception, because each needs a colour, which the gauge then takes. An import therefore removes them again.
 
 use serde_json::{Value, json};
 
@@ -9,6 +10,8 @@ use crate::{Dashboard, list, text};
 const DEFAULT_SIZE: [(&str, u64); 2] = [("width", 4), ("height", 3)];
 const GAUGE_LIMITS: [(&str, u64); 2] = [("min", 0), ("max", 100)];
 const DEFAULT_COLOR: &str = "#00C9FF";
+/// The member that marks a limit which an export has added. InfluxDB ignores it.
+const ADDED: &str = "addedByExport";
 
 impl Dashboard {
     /// The dashboard with all options that InfluxDB requires.
@@ -56,20 +59,39 @@ fn complete_chart(chart: &mut Value) {
     }
 }
 
-/// A missing limit gets the colour of the other one, because two colours would be blended.
 fn add_limits(gauge: &mut Value) {
     let mut colors = list(&gauge["colors"]).to_vec();
+    colors.extend(missing_limits(&colors));
+    gauge["colors"] = Value::Array(colors);
+}
+
+/// A missing limit gets the colour of the other one, because two colours would be blended.
+fn missing_limits(colors: &[Value]) -> Vec<Value> {
     let hex = colors
         .iter()
         .find(|color| color["type"] == "min" || color["type"] == "max")
         .map_or(json!(DEFAULT_COLOR), |color| color["hex"].clone());
 
-    for (limit, value) in GAUGE_LIMITS {
-        if !colors.iter().any(|color| color["type"] == limit) {
-            colors.push(json!({"type": limit, "hex": hex, "value": value}));
-        }
-    }
-    gauge["colors"] = Value::Array(colors);
+    GAUGE_LIMITS
+        .into_iter()
+        .filter(|(limit, _)| !colors.iter().any(|color| color["type"] == *limit))
+        .map(|(limit, value)| json!({"type": limit, "hex": hex, "value": value, ADDED: true}))
+        .collect()
+}
+
+/// Removes the limits that an export has added to a gauge. One that somebody has edited in the file stays.
+pub(crate) fn remove_added_limits(chart: &mut Value) {
+    let Some(Value::Array(colors)) = chart.get_mut("colors") else {
+        return;
+    };
+
+    let original: Vec<Value> = colors
+        .iter()
+        .filter(|color| color[ADDED] != true)
+        .cloned()
+        .collect();
+    let added = missing_limits(&original);
+    colors.retain(|color| !added.contains(color));
 }
 
 fn add_axes(chart: &mut Value, names: &[&str]) {

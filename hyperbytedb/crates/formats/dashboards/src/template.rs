@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+use crate::completion::remove_added_limits;
 use crate::documents::{self, MAX_VALUES};
 use crate::export::OWN_NAME;
 use crate::variables::{Definitions, add_used_variables, by_name, rename_variables};
@@ -283,10 +284,13 @@ fn read_dashboard(resource: &Resource) -> Result<Dashboard, TemplateError> {
     let wrong_shape = |_| TemplateError::Shape(resource.name().to_string());
     let charts: Option<Vec<Value>> = serde_json::from_value(charts).map_err(wrong_shape)?;
     let description: Option<String> = serde_json::from_value(description).map_err(wrong_shape)?;
+
+    let mut charts = charts.unwrap_or_default();
+    charts.iter_mut().for_each(remove_added_limits);
     Ok(Dashboard {
         name: resource.name().to_string(),
         description: description.unwrap_or_default(),
-        charts: charts.unwrap_or_default(),
+        charts,
         variables: Vec::new(),
         other,
     })

@@ -114,3 +114,40 @@ fn variable_whose_name_is_taken_is_renamed_with_those_that_use_it_and_gets_its_n
         dashboards.each_ref().map(Dashboard::completed)
     );
 }
+
+fn exported_gauge(colors: &Value) -> Vec<Value> {
+    let gauge = json!({"kind": "Gauge", "colors": colors});
+    Export::new(&[dashboard("Freezer", vec![gauge], Vec::new())], &[]).resources
+}
+
+fn imported_colors(resources: &[Value]) -> Value {
+    let dashboards = read_dashboards(&json!(resources).to_string()).unwrap();
+    dashboards[0].charts[0]["colors"].clone()
+}
+
+#[test]
+fn gauge_that_lacks_limits_has_the_same_colours_after_an_export_and_an_import() {
+    let color = |kind: &str| json!({"type": kind, "hex": "#32B08C", "value": 5});
+    let all_colors = [
+        json!([]),
+        json!([color("min")]),
+        json!([color("max")]),
+        json!([color("threshold")]),
+        json!([color("min"), color("max")]),
+    ];
+
+    for colors in all_colors {
+        let resources = exported_gauge(&colors);
+
+        assert_eq!(objections(&resources), Vec::<&Value>::new());
+        assert_eq!(imported_colors(&resources), colors);
+    }
+}
+
+#[test]
+fn added_limit_of_a_gauge_that_is_edited_in_the_file_is_imported() {
+    let mut resources = exported_gauge(&json!([{"type": "max", "hex": "#32B08C", "value": 5}]));
+    resources[0]["spec"]["charts"][0]["colors"][1]["value"] = json!(-30);
+
+    assert_eq!(imported_colors(&resources)[1]["value"], -30);
+}
