@@ -457,6 +457,26 @@ fn export_of_all_adds_nothing_to_its_own_node_and_everything_to_another() {
 }
 
 #[test]
+fn export_of_a_task_with_further_options_keeps_them_and_warns_that_influxdb_refuses_it() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    let plain = "option task = {name: \"plain\", cron: \"0 0 1 1 *\"}\nbuckets()";
+    let patient = "option task = {name: \"patient\", cron: \"0 0 1 1 *\", retry: 3}\nbuckets()";
+    write_file(&sandbox, "plain.flux", &plain);
+    write_file(&sandbox, "patient.flux", &patient);
+    let create = "
+        influx task create -f plain.flux
+        influx task create -f patient.flux";
+    run(&sandbox, &node, create);
+
+    let output = run(&sandbox, &node, "influx export all --filter kind=Task 2>&1");
+
+    assert_eq!(output.matches("InfluxDB refuses").count(), 1, "{output}");
+    assert!(output.contains("of the task \"patient\""), "{output}");
+    assert!(output.contains("retry: 3"), "{output}");
+}
+
+#[test]
 fn backup_brings_the_dashboards_to_a_restored_node() {
     let sandbox = secured();
     let node = start(&sandbox);

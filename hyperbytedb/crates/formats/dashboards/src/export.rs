@@ -15,6 +15,53 @@ pub(crate) const OWN_NAME: &str = "as";
 /// InfluxDB refuses a dashboard or a bucket with a shorter name.
 const MIN_NAME_BYTES: usize = 2;
 
+/// An option of cells of which InfluxDB's templates allow only some values. The rules are in `pkger/parser_models.go`.
+struct RestrictedOption {
+    /// The kinds of cells in which InfluxDB checks it, in lower case.
+    kinds: &'static [&'static str],
+    /// Its JSON pointer within the cell.
+    pointer: &'static str,
+    values: &'static [&'static str],
+    ignores_case: bool,
+}
+
+const RESTRICTED_OPTIONS: [RestrictedOption; 3] = [
+    RestrictedOption {
+        kinds: &["xy"],
+        pointer: "/geom",
+        values: &["line", "step", "stacked", "monotoneX", "bar"],
+        ignores_case: false,
+    },
+    RestrictedOption {
+        kinds: &["xy", "single_stat_plus_line"],
+        pointer: "/position",
+        values: &["overlaid", "stacked"],
+        ignores_case: true,
+    },
+    RestrictedOption {
+        kinds: &["table"],
+        pointer: "/tableOptions/wrapping",
+        values: &["single-line", "truncate", "wrap"],
+        ignores_case: false,
+    },
+];
+
+impl RestrictedOption {
+    /// The option's value in a cell, if InfluxDB refuses it.
+    fn refused_value<'a>(&self, chart: &'a Value) -> Option<&'a str> {
+        let kind = text(&chart["kind"]).to_ascii_lowercase();
+        let value = chart.pointer(self.pointer)?.as_str()?;
+        if value.is_empty() || !self.kinds.contains(&kind.as_str()) {
+            return None;
+        }
+
+        let is_allowed = self.values.iter().any(|allowed| {
+            *allowed == value || (self.ignores_case && allowed.eq_ignore_ascii_case(value))
+        });
+        (!is_allowed).then_some(value)
+    }
+}
+
 /// The resources of a template that gives a node exactly this dashboard.
 ///
 /// The dashboard names its variables in `associations`, where InfluxDB ignores all but labels. Two dashboards can thus keep
@@ -62,6 +109,7 @@ impl Export {
                 export.add_variable(variable);
             }
             export.warn_of_other_languages(&dashboard);
+            export.warn_of_refused_options(&dashboard);
             specs.push(dashboard_spec(&dashboard, &own_names));
         }
 
@@ -160,6 +208,23 @@ impl Export {
                 "InfluxDB cannot run the cell {cell:?} of the dashboard {:?}, because its query is not Flux",
                 dashboard.name
             ));
+        }
+    }
+
+    /// The options stay as they are, so that a node which applies the export gets the same dashboard.
+    fn warn_of_refused_options(&mut self, dashboard: &Dashboard) {
+        for chart in &dashboard.charts {
+            for option in &RESTRICTED_OPTIONS {
+                if let Some(value) = option.refused_value(chart) {
+                    self.warnings.push(format!(
+                        "InfluxDB refuses this template until you change {} of the cell {:?} in the dashboard {:?} from {value:?} to one of: {}",
+                        option.pointer.trim_start_matches('/'),
+                        text(&chart["name"]),
+                        dashboard.name,
+                        option.values.join(", ")
+                    ));
+                }
+            }
         }
     }
 }

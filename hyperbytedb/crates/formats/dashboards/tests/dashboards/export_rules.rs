@@ -151,3 +151,28 @@ fn added_limit_of_a_gauge_that_is_edited_in_the_file_is_imported() {
 
     assert_eq!(imported_colors(&resources)[1]["value"], -30);
 }
+
+#[test]
+fn export_warns_of_each_value_of_an_option_that_influxdb_refuses_and_keeps_it() {
+    let charts = vec![
+        json!({"kind": "Xy", "name": "door", "geom": "stepAfter", "position": "Stacked"}),
+        json!({"kind": "Single_Stat_Plus_Line", "geom": "stepAfter", "position": "beside"}),
+        json!({"kind": "Table", "tableOptions": {"wrapping": "never"}}),
+        json!({"kind": "Xy", "geom": "monotoneX", "position": ""}),
+    ];
+
+    let export = Export::new(&[dashboard("Garage", charts, Vec::new())], &[]);
+
+    assert_eq!(export.warnings.len(), 3, "{:?}", export.warnings);
+    assert_eq!(
+        export.warnings[0],
+        "InfluxDB refuses this template until you change geom of the cell \"door\" in the dashboard \"Garage\" from \
+         \"stepAfter\" to one of: line, step, stacked, monotoneX, bar"
+    );
+    assert!(export.warnings[1].contains("position"));
+    assert!(export.warnings[2].contains("tableOptions/wrapping"));
+    assert_eq!(
+        export.resources[0]["spec"]["charts"][0]["geom"],
+        "stepAfter"
+    );
+}

@@ -111,6 +111,7 @@ fn export_all(call: &Call<'_>) -> Result {
     if kinds.contains(&"Task") {
         for task in call.list::<TaskList>(&in_organization(TASKS))? {
             export.add("Task", &template_task::to_spec(&task));
+            export.warnings.extend(template_task::export_warning(&task));
         }
     }
 

@@ -100,6 +100,17 @@ pub(super) fn to_spec(task: &Task) -> Value {
     spec
 }
 
+/// What to say if the task's query in a template keeps its option, since InfluxDB refuses a script with two.
+pub(super) fn export_warning(task: &Task) -> Option<String> {
+    without_option(&task.flux).is_none().then(|| {
+        format!(
+            "InfluxDB refuses this template until you remove `option task` from the query of the task {:?}; it was kept \
+             because a template has no other place for options such as concurrency and retry",
+            task.name
+        )
+    })
+}
+
 /// InfluxDB adds an option of its own to the query. Returns `None` if the script's option has members that would be lost.
 fn without_option(script: &str) -> Option<String> {
     let parsed = flux_syntax::parse(script).ok()?;
