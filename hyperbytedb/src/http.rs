@@ -2,7 +2,7 @@
 //!
 //! - `common` defines requests, responses and errors.
 //! - `route_table` describes every route.
-//! - `v1`, `v2`, `v3`, `flux`, `sql`, `iceberg_catalog`, `admin`, `console` and `replicate` contain the handlers.
+//! - `v1`, `v2`, `v3`, `flux`, `promql`, `sql`, `iceberg_catalog`, `admin`, `console` and `replicate` contain the handlers.
 //! - `client_writes` enters the writes into the list of clients.
 //! - `dispatch` calls the handlers.
 //! - `layers` is the middleware that runs before `dispatch`.
@@ -17,6 +17,7 @@ mod dispatch;
 mod flux;
 mod iceberg_catalog;
 mod layers;
+mod promql;
 mod refused_changes;
 mod replicate;
 pub mod route_table;

@@ -35,7 +35,7 @@ const MODULES: &[(&str, Levels)] = &[
                 "v1",
                 "v2",
             ],
-            &["admin", "v3"],
+            &["admin", "promql", "v3"],
             &["dispatch"],
             &["clickhouse", "layers"],
         ],
@@ -43,7 +43,14 @@ const MODULES: &[(&str, Levels)] = &[
     (
         "src/http/common",
         &[
-            &["client", "cors", "format", "query_cost", "response"],
+            &[
+                "client",
+                "cors",
+                "format",
+                "prometheus_path",
+                "query_cost",
+                "response",
+            ],
             &["compress", "error"],
             &["gzip"],
             &["request"],
@@ -121,6 +128,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("storage", &["correction-protocol", "ownership", "points", "secured-marker", "system-databases"]),
     ("query", &["holt-winters", "influxql", "points", "re2-syntax", "storage", "time-zones"]),
     ("flux-reader", &["flux", "query", "storage"]),
+    ("promql", &["re2-syntax"]),
+    ("promql-reader", &["points", "promql", "query", "storage"]),
     ("config", &["http-common", "influxdb-conf", "influxql", "listener-formats", "points", "secured-marker"]),
     ("storage-settings", &["config", "s3", "storage"]),
     ("export-protocol", &["points"]),
@@ -138,7 +147,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("subscriber", &["http-common", "points", "storage"]),
     ("services", &[
         "auth", "change-log", "correction-protocol", "flux", "flux-reader", "flux-syntax", "http-common", "http-server", "influxql",
-        "mirror", "points", "query", "re2-syntax", "replication", "sql", "storage", "subscriber", "time-zones",
+        "mirror", "points", "promql", "promql-reader", "query", "re2-syntax", "replication", "sql", "storage", "subscriber", "time-zones",
     ]),
     ("bootstrap", &["auth", "change-log", "config", "influxql", "query", "replication", "services", "storage"]),
     ("migration-node", &["auth", "change-log", "export-formats", "migration-protocol", "points", "replication", "services", "storage"]),

@@ -6,6 +6,7 @@ pub mod cors;
 pub mod error;
 pub mod format;
 pub mod gzip;
+pub mod prometheus_path;
 pub mod query_cost;
 pub mod request;
 pub mod response;

@@ -45,6 +45,7 @@ use super::common::request::{Admission, HttpRequest};
 use super::common::response::{HttpResponse, json, no_content};
 use super::common::retry::RetryAfterMiss;
 use super::common::version::VersionRule;
+use super::promql;
 use super::refused_changes::FailedRequest;
 use super::route_table::{self, Route, RouteAction};
 use super::v1::{ping, policies_as_buckets, query, remote_read, remote_write, write};
@@ -143,7 +144,9 @@ pub fn check_head(
         RouteAction::PrometheusWrite => {
             remote_write::check(parameters, &request.headers, identity, engine).map(|_| ())
         }
-        RouteAction::PrometheusRead => remote_read::check(parameters, identity, engine).map(|_| ()),
+        RouteAction::PrometheusRead | RouteAction::Promql(_) => {
+            remote_read::check(parameters, identity, engine).map(|_| ())
+        }
         _ => Ok(()),
     }
 }
@@ -412,6 +415,9 @@ impl RouteBackends {
             }
             RouteAction::PrometheusRead => {
                 Box::pin(remote_read::handle(&self.reads, request, engine)).await
+            }
+            RouteAction::Promql(route) => {
+                Box::pin(promql::handle(route, &self.reads, request, engine)).await
             }
             RouteAction::Ping => Ok(self.ping(request)),
             RouteAction::Status => Ok(no_content()),

@@ -11,9 +11,10 @@ use proto::frame;
 use replication::Duty;
 use services::monitor::{Counter, Statistics};
 
-pub use self::entries::{REMOTE_WRITE_PATH, ROUTES};
+pub use self::entries::ROUTES;
 pub use self::manual::render_docs;
 use super::common::error::HttpError;
+use super::common::prometheus_path::PrometheusPath;
 
 /// A path and its properties.
 pub struct Route {
@@ -57,6 +58,7 @@ pub enum RouteAction {
     SignOut,
     PrometheusWrite,
     PrometheusRead,
+    Promql(PromqlRoute),
     Session,
     Precautions,
     Warnings,
@@ -96,6 +98,19 @@ impl RouteAction {
             Self::Write | Self::WriteV2 | Self::WriteV3 | Self::PrometheusWrite | Self::Import
         )
     }
+}
+
+/// A route below `/prometheus/` that only reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PromqlRoute {
+    Query,
+    QueryRange,
+    Series,
+    Labels,
+    LabelValues,
+    BuildInfo,
+    Metadata,
+    Rules,
 }
 
 /// The operation of a route below `/cluster/`, or of `/internal/drain`.
@@ -182,6 +197,14 @@ impl Route {
         }
     }
 
+    /// A route of Prometheus' API that only reads.
+    const fn promql(path: &'static str, methods: &'static str, route: PromqlRoute) -> Self {
+        Self {
+            duty: Some(Duty::ReadPoints),
+            ..Self::new(path, methods, RouteAction::Promql(route))
+        }
+    }
+
     /// A health check route, which is exempt from all limits.
     const fn probe(path: &'static str, methods: &'static str, action: RouteAction) -> Self {
         Self {
@@ -230,6 +253,10 @@ pub fn without_final_slash(path: &str) -> &str {
 /// The route of a path.
 #[must_use]
 pub fn find(path: &str) -> Option<&'static Route> {
+    if let Some(path) = PrometheusPath::parse(path) {
+        return ROUTES.iter().find(|route| path.matches(route.path));
+    }
+
     let path = without_final_slash(path);
     let exact = ROUTES.iter().find(|route| route.path == path);
     exact.or_else(|| {

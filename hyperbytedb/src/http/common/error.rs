@@ -23,7 +23,7 @@ use proto::ClusterError;
 use query::error::{ConflictKind, QueryError};
 use replication::ReplicationError;
 use services::prometheus::PrometheusError;
-use services::statements::{FluxError, StatementError};
+use services::statements::{FluxError, PromqlError, StatementError};
 use services::write::{PartialKind, WriteError};
 use sql::SqlError;
 use storage::{CorrectionError, RepairError, StorageError};
@@ -72,6 +72,8 @@ pub enum HttpError {
     Delete(String),
     #[error("{0}")]
     Flux(#[from] FluxError),
+    #[error("{0}")]
+    Promql(#[from] PromqlError),
     /// Invalid Snappy or protobuf data.
     #[error("{0}")]
     Prometheus(#[from] PrometheusError),
@@ -270,6 +272,7 @@ impl HttpError {
             HttpError::Ring(_) => StatusCode::LOOP_DETECTED,
             HttpError::Query(_) => StatusCode::SERVICE_UNAVAILABLE,
             HttpError::Flux(error) => flux_status(error),
+            HttpError::Promql(error) => promql_status(error),
             HttpError::Sql(error) => sql_status(error),
             HttpError::IcebergCatalog(error) => catalog_status(error),
             HttpError::Repair(error) => repair_status(error),
@@ -486,6 +489,23 @@ fn flux_status(error: &FluxError) -> StatusCode {
         FluxError::Write(error) => write_status(error),
         FluxError::Query(QueryError::Internal(_)) => StatusCode::INTERNAL_SERVER_ERROR,
         FluxError::Query(_) => StatusCode::SERVICE_UNAVAILABLE,
+    }
+}
+
+fn promql_status(error: &PromqlError) -> StatusCode {
+    match error {
+        PromqlError::Invalid(_) | PromqlError::Query(QueryError::Invalid(_)) => {
+            StatusCode::BAD_REQUEST
+        }
+        PromqlError::Execution(_) | PromqlError::Query(QueryError::MemoryLimit { .. }) => {
+            StatusCode::UNPROCESSABLE_ENTITY
+        }
+        PromqlError::Forbidden(_) => StatusCode::FORBIDDEN,
+        PromqlError::Query(QueryError::DatabaseNotFound(_) | QueryError::PolicyNotFound(_)) => {
+            StatusCode::NOT_FOUND
+        }
+        PromqlError::Query(QueryError::Internal(_)) => StatusCode::INTERNAL_SERVER_ERROR,
+        PromqlError::Query(_) => StatusCode::SERVICE_UNAVAILABLE,
     }
 }
 

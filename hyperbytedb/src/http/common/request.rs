@@ -17,6 +17,7 @@ use storage::Engine;
 use super::client::ClientKind;
 use super::error::HttpError;
 use super::gzip::inflate;
+use super::prometheus_path::PrometheusPath;
 
 /// Bodies of at least this size are inflated on blocking threads, not on those that serve connections.
 const BLOCKING_INFLATE_BYTES: usize = 16 << 10;
@@ -225,7 +226,25 @@ impl RequestParameters {
     /// The parameters in a request's URL.
     #[must_use]
     pub fn from_request(request: &Parts) -> Self {
-        Self::from_query_string(query_string(&request.uri, &request.extensions))
+        let query = query_string(&request.uri, &request.extensions);
+        Self::from_url(request.uri.path(), query)
+    }
+
+    /// The parameters in a URL. Below `/prometheus/`, only the path names the database and the policy, because a proxy may
+    /// expose just that path.
+    #[must_use]
+    pub fn from_url(path: &str, query: &str) -> Self {
+        let mut parameters = Self::from_query_string(query);
+        if let Some(path) = PrometheusPath::parse(path) {
+            parameters
+                .0
+                .retain(|(name, _)| name != "db" && name != "rp");
+            parameters.0.push(("db".to_string(), path.database()));
+            parameters
+                .0
+                .extend(path.policy().map(|policy| ("rp".to_string(), policy)));
+        }
+        parameters
     }
 
     /// The parameters in a query string.

@@ -15,9 +15,9 @@ use crate::http::common::cors;
 use crate::http::common::error::{HttpError, PeersOnly, Starting};
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::response::HttpResponse;
-use crate::http::iceberg_catalog;
 use crate::http::v1::remote_write;
 use crate::http::v2::errors::V2ErrorForm;
+use crate::http::{iceberg_catalog, promql};
 
 /// Wraps services in [`HandleError`].
 #[derive(Debug, Clone, Copy, Default)]
@@ -114,6 +114,7 @@ impl<E: Into<BoxError>> FinishResponse<Result<HttpResponse, E>> for ErrorContext
                 error => self.to_response(&error),
             });
         iceberg_catalog::rewrite_error(&self.uri, &mut response);
+        promql::rewrite_error(&self.uri, &mut response);
         if let Some(form) = self.v2_form {
             form.rewrite(self.uri.path(), &mut response);
         }

@@ -58,6 +58,7 @@ impl OriginGuard<ResponseBody> for HttpOriginGuard {
                         | RouteAction::QueryV2
                         | RouteAction::Sql
                         | RouteAction::PrometheusRead
+                        | RouteAction::Promql(_)
                 )
             )
     }

@@ -169,7 +169,8 @@ impl RefusalLog {
             return;
         }
 
-        let parameters = RequestParameters::from_query_string(key.uri.query().unwrap_or_default());
+        let parameters =
+            RequestParameters::from_url(key.uri.path(), key.uri.query().unwrap_or_default());
         let refused = response.extensions().get::<Refused>();
         let head = SenderHead {
             address: key.address,

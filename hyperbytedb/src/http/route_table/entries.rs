@@ -3,9 +3,7 @@
 use http_server::layers::RequestClass;
 use replication::Duty;
 
-use super::{ClusterOperation, Route, RouteAccess, RouteAction};
-
-pub const REMOTE_WRITE_PATH: &str = "/api/v1/prom/write";
+use super::{ClusterOperation, PromqlRoute, Route, RouteAccess, RouteAction};
 
 /// The routes, in the order of docs/reference/http.md.
 pub const ROUTES: &[Route] = &[
@@ -380,7 +378,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         `consistency` and `forward` work [as for `/write`](#write).\n\n\
         Version 2.0 also rejects a series that has no labels, or an empty or repeated label name. Its expanded labels \
         count towards `server.max_decompressed_body_size_bytes`.",
-        ..Route::new(REMOTE_WRITE_PATH, "POST", RouteAction::PrometheusWrite)
+        ..Route::new("/api/v1/prom/write", "POST", RouteAction::PrometheusWrite)
     },
     Route {
         duty: Some(Duty::ReadPoints),
@@ -390,6 +388,80 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         markers are not stored, a series that has ended shows for Prometheus's lookback period, five minutes by \
         default.",
         ..Route::new("/api/v1/prom/read", "POST", RouteAction::PrometheusRead)
+    },
+    Route {
+        description: "Evaluates the [PromQL](promql.md) in `query` at `time`, which is now by default. In all routes below \
+        `/prometheus/`, `{db}` is `DATABASE` or `DATABASE/POLICY`, and the parameters and responses are \
+        [those of Prometheus](promql.md#the-http-api).",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/prometheus/home/api/v1/query" --data-urlencode 'query=max(weather_temperature)'"#,
+        ..Route::promql(
+            "/prometheus/{db}/api/v1/query",
+            "GET, POST, OPTIONS",
+            PromqlRoute::Query,
+        )
+    },
+    Route {
+        description: "Evaluates `query` at each `step` from `start` to `end`.",
+        ..Route::promql(
+            "/prometheus/{db}/api/v1/query_range",
+            "GET, POST, OPTIONS",
+            PromqlRoute::QueryRange,
+        )
+    },
+    Route {
+        description: "Lists the series that satisfy any selector in `match[]`, between `start` and `end`.",
+        ..Route::promql(
+            "/prometheus/{db}/api/v1/series",
+            "GET, POST, OPTIONS",
+            PromqlRoute::Series,
+        )
+    },
+    Route {
+        description: "Lists the names of the labels of those series, or of all without `match[]`.",
+        ..Route::promql(
+            "/prometheus/{db}/api/v1/labels",
+            "GET, POST, OPTIONS",
+            PromqlRoute::Labels,
+        )
+    },
+    Route {
+        description: "Lists the values that one label has in those series. The label `__name__` has the metrics.",
+        example: r#"curl --fail "$HYPERBYTEDB_URL/prometheus/home/api/v1/label/__name__/values""#,
+        ..Route::promql(
+            "/prometheus/{db}/api/v1/label/{name}/values",
+            "GET, POST, OPTIONS",
+            PromqlRoute::LabelValues,
+        )
+    },
+    Route {
+        description: "Reports the version of Prometheus whose language the node follows.",
+        ..Route::promql(
+            "/prometheus/{db}/api/v1/status/buildinfo",
+            "GET",
+            PromqlRoute::BuildInfo,
+        )
+    },
+    Route {
+        description: "Returns an empty list, because the node does not store the types and help texts of metrics.",
+        ..Route::promql(
+            "/prometheus/{db}/api/v1/metadata",
+            "GET",
+            PromqlRoute::Metadata,
+        )
+    },
+    Route {
+        description: "Returns an empty list, because the node runs no rules of Prometheus.",
+        ..Route::promql("/prometheus/{db}/api/v1/rules", "GET", PromqlRoute::Rules)
+    },
+    Route {
+        class: RequestClass::Write,
+        counter: Some(|statistics| &statistics.prometheus_writes),
+        description: "Works like [`/api/v1/prom/write`](#apiv1promwrite), for clients that add this path to their base URL.",
+        ..Route::new(
+            "/prometheus/{db}/api/v1/write",
+            "POST",
+            RouteAction::PrometheusWrite,
+        )
     },
     Route {
         description: "Executes one read-only [SQL](sql.md) statement. Parameters can be sent in the URL or in a \

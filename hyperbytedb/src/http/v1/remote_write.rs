@@ -19,7 +19,7 @@ use crate::http::common::format::ResponseFormat;
 use crate::http::common::request::{HttpRequest, RequestParameters};
 use crate::http::common::response::{HttpResponse, no_content};
 use crate::http::common::target::RequestTarget;
-use crate::http::route_table::REMOTE_WRITE_PATH;
+use crate::http::route_table::{self, RouteAction};
 
 const VERSION_HEADER: &str = "x-prometheus-remote-write-version";
 const SAMPLES_WRITTEN: &str = "x-prometheus-remote-write-samples-written";
@@ -145,7 +145,10 @@ fn v2_response(
 
 /// Returns true if the response to this request must have the three counts, whichever layer produces it.
 pub fn expects_counts<B>(request: &Request<B>) -> bool {
-    request.uri().path() == REMOTE_WRITE_PATH
+    let path = request.uri().path();
+    // Every request passes here, and few have these endings.
+    (path.ends_with("/prom/write") || path.ends_with("/v1/write"))
+        && route_table::find(path).is_some_and(|route| route.action == RouteAction::PrometheusWrite)
         && matches!(negotiate(request.headers()), Ok(RemoteWriteVersion::V2))
 }
 

@@ -17,6 +17,7 @@ pub mod excerpt;
 pub mod line_protocol;
 pub mod series_key;
 mod shard_group;
+pub mod special;
 mod split;
 mod time_span;
 pub mod utf8;

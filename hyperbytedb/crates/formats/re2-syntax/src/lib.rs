@@ -8,11 +8,13 @@
 mod class;
 mod escape;
 mod list;
+mod template;
 mod unicode;
 
 use std::fmt::Write as _;
 
 pub use list::listed_texts;
+pub use template::{TemplatePart, parse_template};
 
 /// The reason why a regular expression is invalid, with the offending part.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -1,5 +1,5 @@
 //! Requests that read, and InfluxQL's other statements. `stack` has the layers that they share, and `influxql_read`,
-//! `continuous_run`, `flux`, `sql` and `export` connect each kind to them. `stream` delivers a result to a client that
+//! `continuous_run`, `flux`, `promql`, `sql` and `export` connect each kind to them. `stream` delivers a result to a client that
 //! may read slowly. The crate `query` reads the points and encodes the results.
 
 mod admission;
@@ -18,6 +18,7 @@ mod mapped_names;
 mod measurements;
 mod names;
 mod permissions;
+mod promql;
 mod query_thread;
 mod renames;
 mod request;
@@ -38,6 +39,7 @@ pub use self::flux::{
     Deliveries, FluxError, FluxRequest, FluxScript, Footprint, NotificationSettings, Notifier,
     PostError, RunKind, TaskRun, check_secret_right,
 };
+pub use self::promql::{ListKind, PromqlError, PromqlQuestion, PromqlRequest};
 pub use self::sql::{EngineReaper, SqlRequest};
 pub(crate) use admission::QueryPermit;
 pub use continuous_queries::retention_shortfall;

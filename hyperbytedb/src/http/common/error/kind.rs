@@ -3,7 +3,8 @@
 use api_v2::{ApiError, ErrorCode};
 use auth::AuthError;
 use http_server::layers::{HeadError, ReceiveError};
-use services::statements::FluxError;
+use query::error::QueryError;
+use services::statements::{FluxError, PromqlError};
 use services::write::{PartialKind, WriteError};
 use sql::SqlError;
 use storage::StorageError;
@@ -17,6 +18,7 @@ pub struct ErrorKind(pub &'static str);
 impl ErrorKind {
     pub const OTHER: Self = Self("other");
     /// A remote write was stored, except for what is never stored, such as NaN.
+    pub const QUERY_TIMEOUT: Self = Self("query_timeout");
     pub const UNSUPPORTED_VALUES: Self = Self("unsupported_values");
 }
 
@@ -30,6 +32,7 @@ impl HttpError {
                 | HttpError::Forbidden(_)
                 | HttpError::ForgedReplicationHeader(_)
                 | HttpError::Flux(FluxError::Forbidden(_))
+                | HttpError::Promql(PromqlError::Forbidden(_))
                 | HttpError::Sql(SqlError::Forbidden(_))
                 | HttpError::V2(ApiError {
                     code: ErrorCode::Forbidden | ErrorCode::Unauthorized,
@@ -77,6 +80,7 @@ impl HttpError {
             | HttpError::Prometheus(_)
             | HttpError::UnsupportedMediaType(_)
             | HttpError::UnsupportedEncoding(_) => ErrorKind("body_format"),
+            HttpError::Promql(PromqlError::Query(QueryError::Timeout)) => ErrorKind::QUERY_TIMEOUT,
             HttpError::Cluster(_) | HttpError::Replication(_) => ErrorKind("cluster"),
             _ => ErrorKind::OTHER,
         }

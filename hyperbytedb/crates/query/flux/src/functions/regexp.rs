@@ -1,6 +1,6 @@
 //! The package `regexp`. Positions count bytes, and templates and splitting follow Go's package.
 
-use regex::Captures;
+use re2_syntax::parse_template;
 
 use super::arguments::{MaxCount, Regex, Text};
 use super::declare::declare;
@@ -81,68 +81,6 @@ fn split(call: &Call<'_>, pattern: &Pattern, text: &str, max_parts: usize) -> Re
     parts_between(call, text, gaps, if has_parts { max_parts } else { 0 })
 }
 
-/// A part of the text that replaces a match.
-enum TemplatePart<'a> {
-    Text(&'a str),
-    Group(usize),
-}
-
-impl<'a> TemplatePart<'a> {
-    fn text(&self, captures: &Captures<'a>) -> &'a str {
-        match *self {
-            Self::Text(text) => text,
-            Self::Group(number) => captures.get(number).map_or("", |group| group.as_str()),
-        }
-    }
-}
-
-/// Parses the replacement text by Go's rules. A name is as long as possible, so `$1x` is the group `1x`. An unknown
-/// group is empty, and `$$` is a dollar sign.
-fn parse_template<'a>(
-    mut template: &'a str,
-    group_number: impl Fn(&str) -> Option<usize>,
-) -> Vec<TemplatePart<'a>> {
-    let mut parts = Vec::new();
-    while let Some((before, after)) = template.split_once('$') {
-        parts.push(TemplatePart::Text(before));
-
-        let braced = after.strip_prefix('{');
-        let start = braced.unwrap_or(after);
-        let (name, rest) = start.split_at(
-            start
-                .find(|c: char| !c.is_alphanumeric() && c != '_')
-                .unwrap_or(start.len()),
-        );
-        let rest = if braced.is_some() {
-            rest.strip_prefix('}')
-        } else {
-            Some(rest)
-        };
-
-        if let Some(rest) = rest
-            && !name.is_empty()
-        {
-            let number = if name == "0" || !name.starts_with('0') {
-                name.parse().ok()
-            } else {
-                None
-            };
-            parts.extend(
-                number
-                    .or_else(|| group_number(name))
-                    .map(TemplatePart::Group),
-            );
-            template = rest;
-        } else {
-            parts.push(TemplatePart::Text("$"));
-            template = after.strip_prefix('$').unwrap_or(after);
-        }
-    }
-
-    parts.push(TemplatePart::Text(template));
-    parts
-}
-
 fn replace_all(call: &Call<'_>, pattern: &Pattern, text: &str, template: &str) -> Result<Value> {
     let compiled = search(call, pattern, text)?;
     let template = parse_template(template, |name| compiled.group_number(name));
@@ -157,7 +95,7 @@ fn replace_all(call: &Call<'_>, pattern: &Pattern, text: &str, template: &str) -
         replaced.push_str(&text[copied..found.start()]);
         copied = found.end();
         for part in &template {
-            replaced.push_str(part.text(&captures));
+            replaced.push_str(part.text(|number| Some(captures.get(number)?.as_str())));
             if replaced.len() > allowed_bytes {
                 call.reserve(replaced.len())?;
                 allowed_bytes = 2 * replaced.len();

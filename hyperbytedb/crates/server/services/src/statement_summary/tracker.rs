@@ -36,6 +36,10 @@ pub enum StatementText<'a> {
         text: &'a str,
         normalized: &'a str,
     },
+    Promql {
+        text: &'a str,
+        normalized: &'a str,
+    },
     Sql(&'a str),
     /// A text without literals that stands for a whole request, such as an export.
     Request {
@@ -86,6 +90,9 @@ impl StatementRecorder {
             StatementText::InfluxQl(statement) => StatementDigest::from_statement(statement),
             StatementText::Sql(text) => StatementDigest::from_sql(text),
             StatementText::Flux {
+                normalized: text, ..
+            }
+            | StatementText::Promql {
                 normalized: text, ..
             }
             | StatementText::Request { text, .. } => {
@@ -163,20 +170,24 @@ impl StatementTracker<'_> {
         tracing::debug_span!("statement", kind = self.kind(), digest = %self.digest)
     }
 
-    /// The name of the statement's [`StatementKind`](query::kind::StatementKind), `flux`, `sql` or that of a request.
+    /// The name of the statement's [`StatementKind`](query::kind::StatementKind), `flux`, `promql`, `sql` or that of a request.
     fn kind(&self) -> &'static str {
         match self.statement {
             StatementText::InfluxQl(statement) => statement_kind(statement).name,
             StatementText::Flux { .. } => "flux",
+            StatementText::Promql { .. } => "promql",
             StatementText::Sql(_) => "sql",
             StatementText::Request { kind, .. } => kind,
         }
     }
 
-    /// Records that the text was no valid SQL query or Flux script. As for a parse error, the text itself is not stored.
+    /// Records that the text was not valid in SQL, Flux or PromQL. As for a parse error, the text itself is not stored.
     pub fn end_without_text(self) {
         match self.statement {
             StatementText::Flux { .. } => self.recorder.record_invalid_flux(),
+            StatementText::Promql { .. } => self
+                .recorder
+                .record_invalid("PromQL", "not a valid expression"),
             _ => self
                 .recorder
                 .record_invalid("SQL", "not a valid read-only statement"),
@@ -242,6 +253,7 @@ fn sample(statement: StatementText<'_>, normalised: &str) -> String {
         StatementText::InfluxQl(Statement::CreateSubscription(_)) => normalised.to_string(),
         StatementText::InfluxQl(other) => other.to_string(),
         StatementText::Flux { text, .. }
+        | StatementText::Promql { text, .. }
         | StatementText::Sql(text)
         | StatementText::Request { text, .. } => text.to_string(),
     }

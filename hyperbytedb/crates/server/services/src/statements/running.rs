@@ -50,12 +50,13 @@ pub enum RunningText {
         text: Arc<str>,
         may_write: bool,
     },
+    Promql(String),
     /// SQL, or a text without secrets that stands for a request, such as an export.
     Opaque(String),
 }
 
 impl RunningText {
-    /// The text with `?` for the literals of InfluxQL and Flux.
+    /// The text with `?` for the literals of InfluxQL, Flux and PromQL.
     pub(super) fn into_normalized(self) -> String {
         match self {
             Self::InfluxQl(query) => {
@@ -65,6 +66,7 @@ impl RunningText {
             Self::Flux { text, .. } => FluxScript::parse(&text, None)
                 .map(|script| script.normalized().to_string())
                 .unwrap_or_default(),
+            Self::Promql(text) => promql::normalize(&text),
             Self::Opaque(text) => text,
         }
     }
@@ -74,6 +76,7 @@ impl RunningText {
         match self {
             Self::InfluxQl(query) => may_run_inline(query),
             Self::Flux { may_write, .. } => !may_write,
+            Self::Promql(_) => true,
             Self::Opaque(_) => false,
         }
     }
@@ -116,7 +119,9 @@ impl RunningEntry {
             RunningText::Flux { text, .. } => {
                 (is_own || identity.is_admin()).then(|| text.to_string())
             }
-            RunningText::Opaque(text) => (is_own || identity.is_admin()).then(|| text.clone()),
+            RunningText::Promql(text) | RunningText::Opaque(text) => {
+                (is_own || identity.is_admin()).then(|| text.clone())
+            }
         }
     }
 }

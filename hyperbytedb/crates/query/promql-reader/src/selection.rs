@@ -1,0 +1,315 @@
+//! Finds the measurements and fields that a selector's matchers accept, and its condition on their tags.
+
+use std::collections::BTreeSet;
+
+use points::special::{SPECIAL_FIELD, VALUE_FIELD};
+use promql::{Matcher, NAME_LABEL};
+use query::error::QueryError;
+use query::expression::TextPattern;
+use query::scan::{FieldRef, FieldType, TableName, TimeSpan};
+use query::window::ALL_TIMES;
+use storage::{FieldSelection, SeriesFilter};
+
+use crate::PolicyReader;
+use crate::metrics::{FIELD_LABEL, is_label, metric_name, possible_sources};
+
+pub const MILLISECOND_NS: i64 = 1_000_000;
+/// The number of metrics that a warning suggests.
+const MAX_SUGGESTIONS: usize = 10;
+
+/// The times of the points whose samples lie between two times in milliseconds.
+pub fn time_span(first_ms: i64, last_ms: i64) -> TimeSpan {
+    let first = first_ms.saturating_mul(MILLISECOND_NS);
+    let last = last_ms
+        .saturating_mul(MILLISECOND_NS)
+        .saturating_add(MILLISECOND_NS - 1);
+    TimeSpan::new(first, last).intersect(ALL_TIMES)
+}
+
+/// A matcher whose pattern is compiled.
+struct Condition<'a> {
+    matcher: &'a Matcher,
+    pattern: Option<TextPattern>,
+}
+
+impl Condition<'_> {
+    fn accepts(&self, value: &str) -> bool {
+        let is_match = match &self.pattern {
+            Some(pattern) => pattern.is_match(value),
+            None => self.matcher.value == value,
+        };
+        is_match != self.matcher.is_negated
+    }
+
+    fn to_filter(&self) -> SeriesFilter {
+        let key = self.matcher.label.clone();
+        let filter = match self.pattern.clone() {
+            Some(pattern) => SeriesFilter::Match {
+                key,
+                pattern: pattern.for_index(),
+            },
+            None => SeriesFilter::Equal {
+                key,
+                value: self.matcher.value.clone(),
+            },
+        };
+
+        if self.matcher.is_negated {
+            SeriesFilter::Not(Box::new(filter))
+        } else {
+            filter
+        }
+    }
+}
+
+/// The compiled matchers of one selector.
+pub struct Matchers<'a> {
+    conditions: Vec<Condition<'a>>,
+    /// The tags that a series cannot do without.
+    needed_tags: Vec<&'a str>,
+    /// What the series of all measurements must meet.
+    pub tags: SeriesFilter,
+}
+
+impl<'a> Matchers<'a> {
+    pub fn compile(matchers: &'a [Matcher]) -> Result<Self, QueryError> {
+        let mut conditions = Vec::new();
+        for matcher in matchers {
+            let pattern = matcher.is_pattern.then(|| TextPattern::new(&matcher.value));
+            conditions.push(Condition {
+                matcher,
+                pattern: pattern.transpose()?,
+            });
+        }
+
+        let on_tags = || {
+            let all = conditions.iter();
+            all.filter(|condition| is_label(&condition.matcher.label))
+        };
+        let mut filters: Vec<SeriesFilter> = on_tags().map(Condition::to_filter).collect();
+        let tags = match filters.len() {
+            0 | 1 => filters.pop().unwrap_or(SeriesFilter::Const(true)),
+            _ => SeriesFilter::And(filters),
+        };
+        let needed_tags = on_tags()
+            .filter(|condition| !condition.accepts(""))
+            .map(|condition| condition.matcher.label.as_str())
+            .collect();
+
+        Ok(Self {
+            conditions,
+            needed_tags,
+            tags,
+        })
+    }
+
+    /// The only metric that can match, if the selector names one.
+    pub fn name(&self) -> Option<&'a str> {
+        let mut all = self.conditions.iter();
+        all.find_map(|condition| condition.matcher.requires(NAME_LABEL))
+    }
+
+    fn accepts(&self, metric: &str, field: &str) -> bool {
+        self.conditions
+            .iter()
+            .all(|condition| match condition.matcher.label.as_str() {
+                NAME_LABEL => condition.accepts(metric),
+                FIELD_LABEL => condition.accepts(field),
+                _ => true,
+            })
+    }
+}
+
+/// A field as a metric.
+pub struct Metric {
+    pub name: String,
+    /// An index into [`Source::fields`]. It is `None` for a `value` that has only had markers so far.
+    pub field: Option<usize>,
+    /// The index of the field with its markers, NaNs and infinities.
+    pub special_field: Option<usize>,
+}
+
+/// What a selector needs of one measurement.
+pub struct Source {
+    pub table: TableName,
+    pub fields: Vec<FieldRef>,
+    /// At least one.
+    pub metrics: Vec<Metric>,
+}
+
+impl Source {
+    pub fn field_name(&self, metric: &Metric) -> &str {
+        metric
+            .field
+            .map_or(VALUE_FIELD, |index| &self.fields[index].name)
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        // A metric's name is at least as long as that of its field.
+        let metric_bytes =
+            |metric: &Metric| size_of::<(Metric, FieldRef)>() + 2 * metric.name.len();
+        size_of::<Self>() + self.metrics.iter().map(metric_bytes).sum::<usize>()
+    }
+
+    fn add_field(&mut self, name: String, field_type: FieldType) -> Option<usize> {
+        self.fields.push(FieldRef { name, field_type });
+        Some(self.fields.len() - 1)
+    }
+}
+
+impl PolicyReader<'_> {
+    fn table_name(&self, measurement: &str) -> TableName {
+        TableName {
+            database: self.database.to_string(),
+            policy: self.policy.to_string(),
+            measurement: measurement.to_string(),
+        }
+    }
+
+    /// The measurements that may match, each with the only field that can, if the selector names its metric.
+    pub(crate) fn candidates<'m>(
+        &self,
+        matchers: &Matchers<'m>,
+    ) -> Vec<(TableName, Option<&'m str>)> {
+        let Some(name) = matchers.name() else {
+            let all = self.schema.measurements(self.database, Some(self.policy));
+            return all
+                .iter()
+                .map(|name| (self.table_name(name), None))
+                .collect();
+        };
+
+        let mut sources = possible_sources(name);
+        sources.dedup();
+        sources
+            .into_iter()
+            .map(|(measurement, field)| (self.table_name(measurement), Some(field)))
+            .collect()
+    }
+
+    /// The selected fields with the types that they have within `time`. Returns none if no series can match.
+    fn fields(
+        &self,
+        table: &TableName,
+        selection: FieldSelection<'_>,
+        matchers: &Matchers<'_>,
+        time: TimeSpan,
+    ) -> Result<Vec<(String, FieldType)>, QueryError> {
+        let info = self.schema.table(table, selection);
+        match info.filter(|info| matchers.needed_tags.iter().all(|tag| info.has_tag(tag))) {
+            None => Ok(Vec::new()),
+            Some(info) if info.other_types.is_empty() => Ok(info.fields),
+            Some(_) => self.schema.fields_in(table, time, selection, self.context),
+        }
+    }
+
+    /// Returns `None` if the measurement has no matching metric.
+    pub(crate) fn source(
+        &self,
+        (table, only_field): &(TableName, Option<&str>),
+        matchers: &Matchers<'_>,
+        time: TimeSpan,
+    ) -> Result<Option<Source>, QueryError> {
+        self.context.check()?;
+        let measurement = &table.measurement;
+        let named = only_field.map(|field| BTreeSet::from([field]));
+        let selection = named
+            .as_ref()
+            .map_or(FieldSelection::All, FieldSelection::Named);
+        if only_field.is_some_and(|field| matchers.accepts(&metric_name(measurement, field), field))
+        {
+            self.schema.check_complete(table)?;
+        }
+
+        let mut source = Source {
+            table: table.clone(),
+            fields: Vec::new(),
+            metrics: Vec::new(),
+        };
+        for (field, field_type) in self.fields(table, selection, matchers, time)? {
+            let name = metric_name(measurement, &field);
+            if field != SPECIAL_FIELD
+                && field_type != FieldType::String
+                && matchers.accepts(&name, &field)
+            {
+                let field = source.add_field(field, field_type);
+                source.metrics.push(Metric {
+                    name,
+                    field,
+                    special_field: None,
+                });
+            }
+        }
+
+        if only_field.is_none_or(|field| field == VALUE_FIELD)
+            && matchers.accepts(measurement, VALUE_FIELD)
+        {
+            self.add_special_field(&mut source, matchers, time)?;
+        }
+        if source.metrics.is_empty() {
+            return Ok(None);
+        }
+
+        self.schema.check_complete(table)?;
+        Ok(Some(source))
+    }
+
+    fn add_special_field(
+        &self,
+        source: &mut Source,
+        matchers: &Matchers<'_>,
+        time: TimeSpan,
+    ) -> Result<(), QueryError> {
+        let names = BTreeSet::from([SPECIAL_FIELD]);
+        let found = self.fields(&source.table, FieldSelection::Named(&names), matchers, time)?;
+        let Some((field, FieldType::Integer)) = found.into_iter().next() else {
+            return Ok(());
+        };
+
+        let special_field = source.add_field(field, FieldType::Integer);
+        let name = &source.table.measurement;
+        let fields = &source.fields;
+        let is_value = |metric: &&mut Metric| {
+            metric
+                .field
+                .is_some_and(|index| fields[index].name == VALUE_FIELD)
+        };
+        match source.metrics.iter_mut().find(is_value) {
+            Some(metric) => metric.special_field = special_field,
+            None => source.metrics.push(Metric {
+                name: name.clone(),
+                field: None,
+                special_field,
+            }),
+        }
+        Ok(())
+    }
+
+    /// Says which metrics there are instead, if `metric` is a field of texts, or a measurement without the field `value`.
+    pub(crate) fn explain_missing(&self, metric: &str) -> Option<String> {
+        possible_sources(metric)
+            .into_iter()
+            .find_map(|(measurement, field)| {
+                let info = self.schema.table(&self.table_name(measurement), FieldSelection::All)?;
+                let problem = match info.field_type(field) {
+                    Some(FieldType::String) => format!("its field {field:?} has texts, which PromQL cannot read"),
+                    None if field == VALUE_FIELD => "it has no field \"value\"".to_string(),
+                    _ => return None,
+                };
+
+                let names: Vec<String> = info
+                    .fields
+                    .iter()
+                    .filter(|(field, field_type)| *field_type != FieldType::String && field != SPECIAL_FIELD)
+                    .map(|(field, _)| metric_name(measurement, field))
+                    .take(MAX_SUGGESTIONS)
+                    .collect();
+                let others = match names.as_slice() {
+                    [] if info.fields.is_empty() => return None,
+                    [] => "It has no numeric field".to_string(),
+                    _ => format!("Its metrics include {}", names.join(", ")),
+                };
+                Some(format!("there is no metric {metric:?}: the measurement {measurement:?} exists, but {problem}. {others}"))
+            })
+    }
+}
