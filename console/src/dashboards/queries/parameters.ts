@@ -4,7 +4,8 @@ import { isRangeVariable } from '../../influxql/range'
 import { type Token, tokens } from '../../influxql/tokens'
 import type { Language } from '../../language'
 
-const isParameter = ({ kind, text }: Token): boolean => kind === 'variable' && text !== '$' && !isRangeVariable(text)
+export const isParameter = ({ kind, text }: Token): boolean =>
+  kind === 'variable' && text !== '$' && !isRangeVariable(text)
 
 /** Whether all languages can refer to a variable of this name. */
 export const isUsableName = (name: string): boolean =>

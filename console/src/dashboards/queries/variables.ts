@@ -2,6 +2,7 @@
 import type { Range } from '../../influxql/range'
 import { cellText } from '../../result/table'
 import { asList, asRecord, asText, isFlux, type Variable } from '../document'
+import { keysQuery, numericKeysIn, withNumbers } from './number-parameters'
 import { namesInPatterns, parameterNames, quotedNames } from './parameters'
 import type { AnswerOf } from './queue'
 import { hasParameterV, referencesIn } from './references'
@@ -116,7 +117,22 @@ export class Variables {
       if ('ready' in outcome) values.push([name, outcome.ready.chosen.value])
     }
 
-    return values.length < names.length ? { isLoading: true } : { ready: requestFor(query, this.range, values) }
+    if (values.length < names.length) return { isLoading: true }
+
+    const text = query.language === 'influxql' ? this.textWithNumbers(query, new Map(values)) : query.query
+    return text === undefined
+      ? { isLoading: true }
+      : { ready: requestFor({ ...query, query: text }, this.range, values) }
+  }
+
+  /** `undefined` while the types of its keys are being loaded. If the node refuses those, the statement runs without them. */
+  private textWithNumbers(query: ReducedQuery, values: Map<string, string>): string | undefined {
+    const { language, database, retentionPolicy } = query
+    const lookup = keysQuery(query.query, values)
+    if (!lookup) return withNumbers(query.query, values, new Map())
+
+    const answer = this.answerOf({ query: lookup, language, database, retentionPolicy, values: [] })
+    return answer && withNumbers(query.query, values, numericKeysIn(answer))
   }
 
   private choices(name: string): Outcome<Choices> {
