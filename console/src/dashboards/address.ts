@@ -1,12 +1,14 @@
 /**
- * What the address of a dashboard's page says: the time range, the refresh and the choices of the variables. The browser
- * remembers them for the next visit.
+ * What the address of a dashboard's page says: the time range, its zone, the refresh and the choices of the variables. The
+ * browser remembers all but the zone for the next visit.
  */
 import { useLayoutEffect, useMemo } from 'preact/hooks'
 import { DEFAULT_RANGE } from '../explorer/query-spec'
 import { type Range, rangeOf, rangeText } from '../influxql/range'
 import { readPreference, writePreference } from '../preferences'
 import { link, route, setRoute } from '../route'
+import { isKnownZone, periodBounds } from '../time/calendar'
+import { setZone, type Zone, zone, zoneName } from '../time/zone'
 import type { Dashboard } from './document'
 import { withStringLiterals } from './queries/parameters'
 import { withLiterals } from './queries/references'
@@ -26,7 +28,24 @@ export const dashboardLink = (id: string): string => link('dashboards', { id })
 /** Adds the dashboard's own range and refresh, unless the viewer has chosen others. */
 export const withOpening = (chosen: Parameters, { opensWith }: Dashboard): Parameters => ({ ...opensWith, ...chosen })
 
-export const chosenRange = ({ range = DEFAULT_RANGE }: Parameters): Range => rangeOf(range) ?? { last: DEFAULT_RANGE }
+/** A range such as Yesterday is that of the address's zone, so that everybody who gets the address sees the same sums. */
+export function chosenRange({ range = DEFAULT_RANGE, zone: timeZone }: Parameters): Range {
+  const chosen = rangeOf(range) ?? { last: DEFAULT_RANGE }
+  return 'period' in chosen && timeZone && isKnownZone(timeZone) ? { ...chosen, timeZone } : chosen
+}
+
+export const withoutZone = (parameters: Parameters): Parameters =>
+  Object.fromEntries(Object.entries(parameters).filter(([key]) => key !== 'zone'))
+
+/** The zone of a range, and its times, if those differ from the times that the range has in the viewer's zone. */
+export function foreignPeriod(range: Range): { timeZone: string; from: number; to: number } | undefined {
+  if (!('period' in range)) return undefined
+
+  const now = Date.now()
+  const bounds = periodBounds(range.period, range.timeZone, now)
+  const local = periodBounds(range.period, zoneName(zone.value), now)
+  return bounds.from === local.from && bounds.to === local.to ? undefined : { timeZone: range.timeZone, ...bounds }
+}
 
 export function chosenLabels(parameters: Parameters): Map<string, string> {
   const labels = Object.entries(parameters)
@@ -48,9 +67,14 @@ export function pickRange(range: Range): void {
   choose({ range: pickedRange })
 }
 
+export function pickZone(picked: Zone): void {
+  setZone(picked)
+  choose({ zone: zoneName(picked) })
+}
+
 /** A fixed range from a drag or a link is a passing look. If it were remembered, later visits would show old values. */
 function remember(key: string, parameters: Parameters): void {
-  const choices = new URLSearchParams(parameters)
+  const choices = new URLSearchParams(withoutZone(parameters))
 
   if ('from' in chosenRange(parameters) && parameters.range !== pickedRange) {
     const earlier = new URLSearchParams(readPreference(key)).get('range')
@@ -60,12 +84,14 @@ function remember(key: string, parameters: Parameters): void {
   writePreference(key, choices.toString())
 }
 
-/** Adds to the parameters of a link the choices of the last visit, and remembers the result. */
+/** Adds to the parameters of a link the choices of the last visit and the browser's zone, and remembers the result. */
 export function useRememberedChoices(id: string, given: Parameters): Parameters {
   const key = `dashboard ${id}`
   const parameters = useMemo(() => {
     if (history.state === COMPLETE) return given
-    return { id, ...Object.fromEntries(new URLSearchParams(readPreference(key))), ...given }
+
+    const remembered = Object.fromEntries(new URLSearchParams(readPreference(key)))
+    return { id, ...remembered, zone: zoneName(zone.value), ...given }
   }, [id, key, given])
 
   useLayoutEffect(() => {
@@ -99,7 +125,8 @@ export function queryLink({ query, language, database, retentionPolicy, values }
     lang: language ?? 'flux',
     db: database,
     rp: retentionPolicy,
-    range: rangeText(range),
+    // The Query page knows only the viewer's zone.
+    range: rangeText(foreignPeriod(range) ?? range),
     q: isFlux ? withLiterals(query, byName) : withStringLiterals(query, language, byName),
   })
 }

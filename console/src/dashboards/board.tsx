@@ -3,6 +3,7 @@ import type { JSX } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { rangeOf, rangeText } from '../influxql/range'
 import { useShared } from '../shared'
+import { isKnownZone } from '../time/calendar'
 import { zone } from '../time/zone'
 import { choose, chosenLabels, chosenRange, queryLink, useKeptGuesses, withOpening } from './address'
 import { Cell, placeStyle, requestsOf } from './cell'
@@ -114,6 +115,11 @@ export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: P
       <VariableNotices variables={variables.resolved} />
       {parameters.range && !rangeOf(parameters.range) && (
         <p class="note lead">“{parameters.range}” is not a time range, so the last hour is shown.</p>
+      )}
+      {'period' in range && parameters.zone && !isKnownZone(parameters.zone) && (
+        <p class="note lead">
+          This browser does not know the time zone “{parameters.zone}”, so {range.timeZone} is used.
+        </p>
       )}
       {cells.length === 0 && (
         <p class="empty">This dashboard has no cells.{onEdit && ' Click “New cell” to add one.'}</p>

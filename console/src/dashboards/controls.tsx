@@ -2,10 +2,10 @@
 import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { useAutoRefresh } from '../auto-refresh'
-import { RangeSelect, REFRESH_INTERVALS, RefreshSelect, ZoneSelect } from '../explorer/time-controls'
+import { RangeSelect, REFRESH_INTERVALS, RefreshSelect, rangeLabel, ZoneSelect } from '../explorer/time-controls'
 import type { Range } from '../influxql/range'
-import { setZone } from '../time/zone'
-import { choose, chooseVariable, pickRange } from './address'
+import { zone, zoneName } from '../time/zone'
+import { choose, chooseVariable, foreignPeriod, pickRange, pickZone } from './address'
 import type { QueryQueue } from './queries/queue'
 import type { Choices, Outcome } from './queries/variables'
 
@@ -63,6 +63,21 @@ export function VariableNotices({ variables }: { variables: Map<string, Outcome<
   )
 }
 
+function ZoneNotice({ range }: { range: Range }): JSX.Element | null {
+  const foreign = foreignPeriod(range)
+  if (!foreign) return null
+
+  return (
+    <p class="note lead" role="status">
+      “{rangeLabel(range, zone.value)}” follows the days of {foreign.timeZone}, as the link says. Times are shown in{' '}
+      {zoneName(zone.value)}.{' '}
+      <button type="button" onClick={() => pickZone(zone.value)}>
+        Use my zone
+      </button>
+    </p>
+  )
+}
+
 interface Props {
   variables: Map<string, Outcome<Choices>>
   range: Range
@@ -75,17 +90,20 @@ export function Controls({ variables, range, refresh = '', queue }: Props): JSX.
   const isSlow = useAutoRefresh(REFRESH_INTERVALS.has(refresh) ? Number(refresh) : undefined, queue)
 
   return (
-    <div class="tools settings dashboard-settings">
-      {[...variables].map(([name, outcome]) => (
-        <VariableSelect key={name} name={name} outcome={outcome} />
-      ))}
-      <RangeSelect range={range} isUsed onChange={pickRange} />
-      <ZoneSelect onChange={setZone} />
-      <RefreshSelect seconds={refresh} onChange={(seconds) => choose({ refresh: seconds || 'off' })} />
-      <button type="button" onClick={() => void queue.refresh()}>
-        Refresh now
-      </button>
-      {isSlow && <span class="note">Still waiting for the node</span>}
-    </div>
+    <>
+      <div class="tools settings dashboard-settings">
+        {[...variables].map(([name, outcome]) => (
+          <VariableSelect key={name} name={name} outcome={outcome} />
+        ))}
+        <RangeSelect range={range} isUsed onChange={pickRange} />
+        <ZoneSelect onChange={pickZone} />
+        <RefreshSelect seconds={refresh} onChange={(seconds) => choose({ refresh: seconds || 'off' })} />
+        <button type="button" onClick={() => void queue.refresh()}>
+          Refresh now
+        </button>
+        {isSlow && <span class="note">Still waiting for the node</span>}
+      </div>
+      <ZoneNotice range={range} />
+    </>
   )
 }

@@ -1,7 +1,7 @@
 /** The dialog that makes the link of a display. */
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { chosenLabels, chosenRange, labelParameters, withOpening } from '../dashboards/address'
+import { chosenLabels, chosenRange, labelParameters, withOpening, withoutZone } from '../dashboards/address'
 import { requestsOf } from '../dashboards/cell'
 import type { Dashboard } from '../dashboards/document'
 import { readCell } from '../dashboards/model'
@@ -60,10 +60,10 @@ function useShown(dashboard: Dashboard, parameters: Parameters): Shown {
   })
 }
 
-/** The viewer's choices, except a range with fixed times, which would freeze the display. */
+/** The viewer's choices, except a range with fixed times, which would freeze the display. A display has its own zone. */
 function linkParameters(parameters: Parameters, { labels }: Shown): Record<string, string | undefined> {
   const isFixed = 'from' in chosenRange(parameters)
-  return { ...parameters, range: isFixed ? undefined : parameters.range, ...labelParameters(labels) }
+  return { ...withoutZone(parameters), range: isFixed ? undefined : parameters.range, ...labelParameters(labels) }
 }
 
 async function loadNames(signal: AbortSignal): Promise<BucketNames> {

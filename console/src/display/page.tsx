@@ -1,7 +1,7 @@
 /** A dashboard that hangs on a wall. It has no menu, fills the screen and keeps itself current. */
 import type { JSX } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
-import { withOpening } from '../dashboards/address'
+import { withOpening, withoutZone } from '../dashboards/address'
 import type { Dashboard } from '../dashboards/document'
 import { loadDashboard } from '../dashboards/store'
 import { useLoaded } from '../loaded'
@@ -50,7 +50,8 @@ function DisplayedDashboard({ parameters, token }: { parameters: Parameters; tok
   const { value: dashboard, error } = useLoaded(id, load, 1000 * checkSeconds)
 
   if (dashboard && !refusal) {
-    return <DisplayBoard dashboard={dashboard} parameters={withOpening(parameters, dashboard)} outage={error} />
+    const shown = withOpening(withoutZone(parameters), dashboard)
+    return <DisplayBoard dashboard={dashboard} parameters={shown} outage={error} />
   }
   if (!error && !refusal) return <Loading />
   return (
