@@ -96,11 +96,13 @@ export function Controls({ variables, range, refresh = '', queue }: Props): JSX.
           <VariableSelect key={name} name={name} outcome={outcome} />
         ))}
         <RangeSelect range={range} isUsed onChange={pickRange} />
-        <ZoneSelect onChange={pickZone} />
-        <RefreshSelect seconds={refresh} onChange={(seconds) => choose({ refresh: seconds || 'off' })} />
-        <button type="button" onClick={() => void queue.refresh()}>
-          Refresh now
-        </button>
+        <div class="foldable">
+          <ZoneSelect onChange={pickZone} />
+          <RefreshSelect seconds={refresh} onChange={(seconds) => choose({ refresh: seconds || 'off' })} />
+          <button type="button" onClick={() => void queue.refresh()}>
+            Refresh now
+          </button>
+        </div>
         {isSlow && <span class="note">Still waiting for the node</span>}
       </div>
       <ZoneNotice range={range} />

@@ -133,6 +133,7 @@ function Overview(props: OpenProps & { onOpenEditor(index?: number): void }): JS
   const mayShowOnDisplay = useMayShowOnDisplay()
   const [dialog, setDialog] = useState<'display' | 'variables' | 'rename' | 'delete'>()
   const [download, setDownload] = useState<{ error?: Error }>()
+  const [isFolded, setFolded] = useState(true)
 
   const closeDialog = (): void => setDialog(undefined)
   const startDownload = (): Promise<void> =>
@@ -142,70 +143,77 @@ function Overview(props: OpenProps & { onOpenEditor(index?: number): void }): JS
     )
   const tools = (
     <>
-      <button type="button" disabled={hasEdits} onClick={startDownload}>
-        Download
+      <button type="button" class="unfold" aria-expanded={!isFolded} onClick={() => setFolded(!isFolded)}>
+        Options
       </button>
-      {mayShowOnDisplay && (
-        <button type="button" onClick={() => setDialog('display')}>
-          Show on a display…
+      <div class="foldable">
+        <button type="button" disabled={hasEdits} onClick={startDownload}>
+          Download
         </button>
-      )}
-      {canEdit && (
-        <>
-          <button type="button" onClick={() => onOpenEditor()}>
-            New cell
+        {mayShowOnDisplay && (
+          <button type="button" onClick={() => setDialog('display')}>
+            Show on a display…
           </button>
-          <button type="button" onClick={() => setDialog('variables')}>
-            Variables…
-          </button>
-          <OpeningButton dashboard={dashboard} editor={editor} parameters={parameters} />
-          <button type="button" onClick={() => setDialog('rename')}>
-            Rename…
-          </button>
-          <button type="button" onClick={() => setDialog('delete')}>
-            Delete…
-          </button>
-        </>
-      )}
+        )}
+        {canEdit && (
+          <>
+            <button type="button" onClick={() => onOpenEditor()}>
+              New cell
+            </button>
+            <button type="button" onClick={() => setDialog('variables')}>
+              Variables…
+            </button>
+            <OpeningButton dashboard={dashboard} editor={editor} parameters={parameters} />
+            <button type="button" onClick={() => setDialog('rename')}>
+              Rename…
+            </button>
+            <button type="button" onClick={() => setDialog('delete')}>
+              Delete…
+            </button>
+          </>
+        )}
+      </div>
     </>
   )
 
   return (
-    <Page title={dashboard.name} tools={tools}>
-      {dashboard.description && <p class="note lead dashboard-description">{dashboard.description}</p>}
-      {saveError && <UnsavedEdits editor={editor} error={saveError} />}
-      <Problem error={download?.error} />
-      {download && !download.error && !dashboard.charts.map(readCell).flatMap(queriesOf).every(isFlux) && (
-        <p class="note lead" role="status">
-          The file has cells in InfluxQL or SQL. HyperbyteDB can import them, but InfluxDB cannot run them.
-        </p>
-      )}
-      <Board
-        dashboard={dashboard}
-        parameters={parameters}
-        onOpenEditor={onOpenEditor}
-        onEdit={canEdit ? (charts) => editor.edit({ charts }) : undefined}
-      />
-      {dialog === 'display' && <DisplayDialog dashboard={dashboard} parameters={parameters} onClose={closeDialog} />}
-      {dialog === 'variables' && (
-        <VariablesDialog
-          variables={dashboard.variables}
-          onChange={(variables) => editor.edit({ variables })}
-          onClose={closeDialog}
+    <div class={isFolded ? 'folded' : undefined}>
+      <Page title={dashboard.name} tools={tools}>
+        {dashboard.description && <p class="note lead dashboard-description">{dashboard.description}</p>}
+        {saveError && <UnsavedEdits editor={editor} error={saveError} />}
+        <Problem error={download?.error} />
+        {download && !download.error && !dashboard.charts.map(readCell).flatMap(queriesOf).every(isFlux) && (
+          <p class="note lead" role="status">
+            The file has cells in InfluxQL or SQL. HyperbyteDB can import them, but InfluxDB cannot run them.
+          </p>
+        )}
+        <Board
+          dashboard={dashboard}
+          parameters={parameters}
+          onOpenEditor={onOpenEditor}
+          onEdit={canEdit ? (charts) => editor.edit({ charts }) : undefined}
         />
-      )}
-      {dialog === 'rename' && (
-        <RenameDialog
-          title="Rename the dashboard"
-          name={dashboard.name}
-          onRename={(name) => editor.edit({ name })}
-          onClose={closeDialog}
-        />
-      )}
-      {dialog === 'delete' && (
-        <DeleteDialog dashboard={dashboard} onDeleted={() => go('dashboards')} onClose={closeDialog} />
-      )}
-    </Page>
+        {dialog === 'display' && <DisplayDialog dashboard={dashboard} parameters={parameters} onClose={closeDialog} />}
+        {dialog === 'variables' && (
+          <VariablesDialog
+            variables={dashboard.variables}
+            onChange={(variables) => editor.edit({ variables })}
+            onClose={closeDialog}
+          />
+        )}
+        {dialog === 'rename' && (
+          <RenameDialog
+            title="Rename the dashboard"
+            name={dashboard.name}
+            onRename={(name) => editor.edit({ name })}
+            onClose={closeDialog}
+          />
+        )}
+        {dialog === 'delete' && (
+          <DeleteDialog dashboard={dashboard} onDeleted={() => go('dashboards')} onClose={closeDialog} />
+        )}
+      </Page>
+    </div>
   )
 }
 
