@@ -12,16 +12,17 @@ import { Variables } from '../dashboards/queries/variables'
 import { useLoaded } from '../loaded'
 import { bucketLabel } from '../names'
 import { Command } from '../parts/command'
-import { CheckField } from '../parts/form-fields'
+import { CheckField, TextField } from '../parts/form-fields'
 import { Loading } from '../parts/list'
 import { Modal } from '../parts/modal'
 import { Problem } from '../parts/problem'
 import { useSession } from '../server/access'
 import { loadBuckets, loadMappings } from '../server/buckets'
 import { isOnSameMachine } from '../server/request'
-import { createToken, type Permission } from '../server/tokens'
+import { createToken } from '../server/tokens'
 import { displayUrl } from './address'
 import { type BucketNames, readBucketIds } from './read-buckets'
+import { newDisplayToken } from './tokens'
 
 type Parameters = Record<string, string>
 
@@ -71,8 +72,6 @@ async function loadNames(signal: AbortSignal): Promise<BucketNames> {
   return { buckets, mappings }
 }
 
-const reading = (type: string, id: string): Permission => ({ action: 'read', resource: { type, id } })
-
 interface FormProps {
   dashboard: Dashboard
   requests: QueryRequest[]
@@ -82,6 +81,7 @@ interface FormProps {
 
 function TokenForm({ dashboard, requests, onCreated, onCancel }: FormProps): JSX.Element {
   const { value: names, error: loadError } = useLoaded('buckets and mappings', loadNames)
+  const [name, setName] = useState('')
   const [ticks, setTicks] = useState(new Map<string, boolean>())
   const [error, setError] = useState<Error>()
   const [isRunning, setRunning] = useState(false)
@@ -96,9 +96,8 @@ function TokenForm({ dashboard, requests, onCreated, onCancel }: FormProps): JSX
     event.preventDefault()
     setRunning(true)
 
-    const permissions = [reading('dashboards', dashboard.id), ...ticked.map(({ id }) => reading('buckets', id))]
-    const description = `Display: ${[...dashboard.name].slice(0, 200).join('')}`
-    createToken({ description, permissions }).then(onCreated, (error: Error) => {
+    const bucketIds = ticked.map(({ id }) => id)
+    createToken(newDisplayToken(dashboard, name.trim(), bucketIds)).then(onCreated, (error: Error) => {
       setError(error)
       setRunning(false)
     })
@@ -106,6 +105,13 @@ function TokenForm({ dashboard, requests, onCreated, onCancel }: FormProps): JSX
 
   return (
     <form class="stack" onSubmit={submit}>
+      <TextField
+        label="Name of the display"
+        placeholder="Kitchen"
+        hint="The Tokens page lists the display under this name."
+        value={name}
+        onChange={setName}
+      />
       <p>
         The link gets a token that can read this dashboard and the databases that you tick. Those that its cells read
         are ticked already.
@@ -126,7 +132,7 @@ function TokenForm({ dashboard, requests, onCreated, onCancel }: FormProps): JSX
         <button type="button" disabled={isRunning} onClick={onCancel}>
           Cancel
         </button>
-        <button type="submit" class="primary" disabled={isRunning}>
+        <button type="submit" class="primary" disabled={!name.trim() || isRunning}>
           Create link
         </button>
       </footer>
@@ -143,6 +149,12 @@ function DisplayLink({ url, hasToken, onDone }: { url: string; hasToken: boolean
           ' Copy it now, because it cannot be shown again. To end its access, revoke its token on the Tokens page.'}
       </p>
       <Command text={url} />
+      {hasToken && (
+        <p class="doubtful">
+          Paste this whole link as the browser’s start page. Do not use the open page for that, because it removes the
+          token from its address.
+        </p>
+      )}
       {isOnSameMachine() && (
         <p class="note">
           On another machine, replace {location.hostname} in the link with the address at which that machine reaches

@@ -1,7 +1,7 @@
 // A dashboard on a wall.
 import { deepEqual, equal, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
-import { button, submit } from '../admin.mjs'
+import { button, field, submit } from '../admin.mjs'
 import { go, withPage } from '../browser.mjs'
 import { call, cellOf, cellWith, inRows, reading, withDashboards } from '../dashboard-page.mjs'
 import { DB, withExplorer, write } from '../exploring.mjs'
@@ -37,6 +37,7 @@ async function createLink(page, node, id) {
     await dialog.getByText('Whoever has the link can read all points').waitFor()
     const ticked = await dialog.locator('label:has(:checked)').allTextContents()
     deepEqual(ticked, [` ${DB} (retention policy autogen)`])
+    await field(dialog, 'Name of the display').fill('Kitchen')
     await button(dialog, 'Create link').click()
   }
 
