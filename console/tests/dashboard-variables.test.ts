@@ -1,6 +1,8 @@
-import { deepEqual, equal } from 'node:assert/strict'
+import { deepEqual, equal, match } from 'node:assert/strict'
 import { test } from 'node:test'
 import { keysQuery, numericKeysIn, withNumbers } from '../src/dashboards/queries/number-parameters'
+import { formOf, problemOf, variableOf } from '../src/dashboards/variable-form'
+import { labelsOfFormerNames, withChangedVariable } from '../src/dashboards/variable-names'
 import { Table } from '../src/result/table'
 
 const KEYS = new Map([
@@ -72,4 +74,54 @@ test('a key that is a tag in one measurement and a numeric field in another is n
   tags.add({ columns: ['tagKey'], values: [['floor']] })
 
   deepEqual(numericKeysIn({ results: [fields, tags].map((table) => ({ table, messages: [] })), isCut: false }), KEYS)
+})
+
+test('a renamed variable gets its name in all queries and selections, but not in texts or longer names', () => {
+  const dashboardWith = (name: string, inBrackets: string) => ({
+    charts: [
+      { kind: 'Markdown', note: '$room' },
+      {
+        queries: [
+          { query: `f(a: v.${name}, b: ${inBrackets}, c: v.rooms, d: "v.room")` },
+          { query: `a = $${name} AND b = $rooms AND c = '$room'`, language: 'sql' },
+          {
+            query: `room = $${name}`,
+            language: 'influxql',
+            selection: JSON.stringify({ filters: [{ tag: 'room', values: ['room'], variables: [name] }] }),
+          },
+        ],
+      },
+    ],
+    variables: [{ name }, { name: 'sensor', query: `sensors(room: v.${name})` }],
+  })
+
+  const renamed = withChangedVariable(dashboardWith('room', 'v["room"]'), { name: 'room' }, { name: 'place' })
+
+  const expected = dashboardWith('place', 'v.place')
+  deepEqual(renamed.charts, expected.charts)
+  deepEqual(renamed.variables, [{ name: 'place', formerNames: ['room'] }, expected.variables[1]])
+})
+
+test('the label of a former name counts for the renamed variable, unless another variable now has that name', () => {
+  const place = { name: 'place', formerNames: ['area', 'room'] }
+  const labels = new Map([['room', 'hall']])
+
+  deepEqual(labelsOfFormerNames([place], labels), [['place', 'hall']])
+  deepEqual(labelsOfFormerNames([place, { name: 'room' }], labels), [])
+})
+
+test('the form of a variable reads back its policy and its default value', () => {
+  const form = { ...formOf(undefined), name: 'room', database: 'home', policy: 'year', measurement: 'm', tag: 'room' }
+
+  const variable = variableOf({ ...form, defaultLabel: 'hall' }, undefined)
+
+  match(String(variable.query), /bucket: "home\/year"/)
+  deepEqual(formOf(variable), { ...form, defaultLabel: 'hall', script: variable.query })
+})
+
+test('a default value that is not in the list keeps the form from being saved', () => {
+  const stored = { name: 'room', type: 'constant', values: ['attic', 'hall'], selected: ['hall'] }
+
+  equal(problemOf(formOf(stored), stored, [stored]), undefined)
+  match(problemOf({ ...formOf(stored), lines: 'attic' }, stored, [stored]) ?? '', /“hall” is not among/)
 })

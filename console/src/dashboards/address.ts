@@ -13,6 +13,7 @@ import type { Dashboard } from './document'
 import { withStringLiterals } from './queries/parameters'
 import { withLiterals } from './queries/references'
 import type { QueryRequest } from './queries/request'
+import { labelsOfFormerNames } from './variable-names'
 
 type Parameters = Record<string, string>
 
@@ -25,8 +26,11 @@ let pickedRange: string | undefined
 
 export const dashboardLink = (id: string): string => link('dashboards', { id })
 
-/** Adds the dashboard's own range and refresh, unless the viewer has chosen others. */
-export const withOpening = (chosen: Parameters, { opensWith }: Dashboard): Parameters => ({ ...opensWith, ...chosen })
+/** Adds the dashboard's own range and refresh, and the labels of renamed variables, unless the viewer has chosen others. */
+export function withOpening(chosen: Parameters, { opensWith, variables }: Dashboard): Parameters {
+  const inherited = labelParameters(labelsOfFormerNames(variables, chosenLabels(chosen)))
+  return { ...opensWith, ...inherited, ...chosen }
+}
 
 /** A range such as Yesterday is that of the address's zone, so that everybody who gets the address sees the same sums. */
 export function chosenRange({ range = DEFAULT_RANGE, zone: timeZone }: Parameters): Range {

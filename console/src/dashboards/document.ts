@@ -24,6 +24,8 @@ export interface Variable {
   selected?: unknown
   /** The tag whose values the query lists, if the console has written it. */
   tagSource?: unknown
+  /** The names that it had before it was renamed in the console, the latest first. */
+  formerNames?: unknown
 }
 
 export interface Dashboard {

@@ -195,11 +195,7 @@ function Overview(props: OpenProps & { onOpenEditor(index?: number): void }): JS
         />
         {dialog === 'display' && <DisplayDialog dashboard={dashboard} parameters={parameters} onClose={closeDialog} />}
         {dialog === 'variables' && (
-          <VariablesDialog
-            variables={dashboard.variables}
-            onChange={(variables) => editor.edit({ variables })}
-            onClose={closeDialog}
-          />
+          <VariablesDialog dashboard={dashboard} onChange={(change) => editor.edit(change)} onClose={closeDialog} />
         )}
         {dialog === 'rename' && (
           <RenameDialog

@@ -1,7 +1,7 @@
 /** Adds, changes and removes the variables of a dashboard. */
 import type { JSX } from 'preact'
 import { useId, useState } from 'preact/hooks'
-import { identifier } from '../influxql/quote'
+import { source } from '../influxql/quote'
 import { useLoaded } from '../loaded'
 import { Editor } from '../parts/editor'
 import { SelectField, TextField } from '../parts/form-fields'
@@ -10,9 +10,11 @@ import { Problem } from '../parts/problem'
 import { useDatabase } from '../parts/target'
 import { DASHBOARDS_DATABASE } from '../server/access'
 import { fluxChoicesAt } from '../server/flux-choices'
+import { loadPolicies } from '../server/policies'
 import { measurements, tags } from '../server/schema'
-import type { Variable } from './document'
+import type { Dashboard, Variable } from './document'
 import { formOf, problemOf, type VariableForm, variableOf } from './variable-form'
+import { withChangedVariable } from './variable-names'
 
 const SOURCES: [VariableForm['source'], string][] = [
   ['tag', 'The values of a tag'],
@@ -28,12 +30,13 @@ interface FieldsProps {
 
 const asOptions = (names: string[] = []): [string, string][] => names.map((name) => [name, name])
 
-function TagFields({ form: { database, measurement, tag }, databases, onChange }: FieldsProps): JSX.Element {
+function TagFields({ form: { database, policy, measurement, tag }, databases, onChange }: FieldsProps): JSX.Element {
   const listId = useId()
-  const key = JSON.stringify([database, measurement])
+  const key = JSON.stringify([database, policy, measurement])
+  const policies = useLoaded(database, async (signal) => (database ? loadPolicies(database, signal) : []))
   const found = useLoaded(key, (signal) => measurements(database, measurement, signal))
   const tagNames = useLoaded(key, async (signal) =>
-    measurement ? tags(database, identifier(measurement), signal) : [],
+    measurement ? tags(database, source(measurement, policy), signal) : [],
   )
 
   return (
@@ -42,7 +45,13 @@ function TagFields({ form: { database, measurement, tag }, databases, onChange }
         label="Database"
         value={database}
         options={asOptions(databases.filter((name) => name !== DASHBOARDS_DATABASE))}
-        onChange={(database) => onChange({ database, measurement: '', tag: '' })}
+        onChange={(database) => onChange({ database, policy: '', measurement: '', tag: '' })}
+      />
+      <SelectField
+        label="Retention policy"
+        value={policy}
+        options={[['', 'The default policy'], ...asOptions(policies.value?.map(({ name }) => name))]}
+        onChange={(policy) => onChange({ policy })}
       />
       <label>
         Measurement
@@ -58,7 +67,7 @@ function TagFields({ form: { database, measurement, tag }, databases, onChange }
         ))}
       </datalist>
       <SelectField label="Tag" value={tag} options={asOptions(tagNames.value)} onChange={(tag) => onChange({ tag })} />
-      <Problem error={found.error ?? tagNames.error} />
+      <Problem error={policies.error ?? found.error ?? tagNames.error} />
     </>
   )
 }
@@ -83,7 +92,8 @@ function Form(props: {
     else onSave(variableOf(form, stored))
   }
 
-  const hint = `Queries use it as $${form.name || 'name'}, or as v.${form.name || 'name'} in Flux.`
+  const usage = `Queries use it as $${form.name || 'name'}, or as v.${form.name || 'name'} in Flux.`
+  const hint = stored && stored.name !== form.name ? `${usage} Saving renames it in this dashboard’s queries.` : usage
   return (
     <form class="stack" onSubmit={submit}>
       <TextField label="Name" isFirst hint={hint} value={form.name} onChange={(name) => change({ name })} />
@@ -112,6 +122,13 @@ function Form(props: {
           choicesAt={fluxChoicesAt}
         />
       )}
+      <TextField
+        label="Default value"
+        placeholder="The first value"
+        hint="Whoever has not chosen a value yet gets this one."
+        value={form.defaultLabel}
+        onChange={(defaultLabel) => change({ defaultLabel })}
+      />
       <Problem error={error} />
       <footer>
         <button type="button" onClick={onCancel}>
@@ -126,22 +143,23 @@ function Form(props: {
 }
 
 interface Props {
-  variables: Variable[]
-  onChange(variables: Variable[]): void
+  dashboard: Dashboard
+  onChange(change: Partial<Pick<Dashboard, 'charts' | 'variables'>>): void
   onClose(): void
 }
 
-export function VariablesDialog({ variables, onChange, onClose }: Props): JSX.Element {
+export function VariablesDialog({ dashboard, onChange, onClose }: Props): JSX.Element {
+  const { variables } = dashboard
   const [edited, setEdited] = useState<{ stored?: Variable }>()
   const [removed, setRemoved] = useState<Variable>()
 
   const save = (variable: Variable): void => {
     const stored = edited?.stored
-    onChange(stored ? variables.map((other) => (other === stored ? variable : other)) : [...variables, variable])
+    onChange(stored ? withChangedVariable(dashboard, stored, variable) : { variables: [...variables, variable] })
     setEdited(undefined)
   }
   const remove = (variable: Variable): void => {
-    onChange(variables.filter((other) => other !== variable))
+    onChange({ variables: variables.filter((other) => other !== variable) })
     setRemoved(variable)
   }
 

@@ -41,10 +41,10 @@ export function useMayShowOnDisplay(): boolean {
 
 function useShown(dashboard: Dashboard, parameters: Parameters): Shown {
   const queue = useMemo(() => new QueryQueue(runQuery), [])
-  const range = chosenRange(withOpening(parameters, dashboard))
+  const shown = withOpening(parameters, dashboard)
 
   return useAnswers(queue, true, (answerOf) => {
-    const variables = new Variables(dashboard.variables, chosenLabels(parameters), range, answerOf)
+    const variables = new Variables(dashboard.variables, chosenLabels(shown), chosenRange(shown), answerOf)
     const ofCells = dashboard.charts.flatMap((cell) => requestsOf(readCell(cell), variables))
     const ofVariables = dashboard.variables
       .filter(({ name }) => variables.resolved.has(name))

@@ -46,3 +46,6 @@ export function withStringLiterals(
     return value === undefined ? undefined : literal(value)
   })
 }
+
+export const withRenamedParameter = (statement: string, language: Language, from: string, to: string): string =>
+  replaced(statement, language, (name) => (name === from ? `$${to}` : undefined))

@@ -1,6 +1,6 @@
 /** Finds the dashboard's variables in a Flux script. */
 import { beginsArgument, enclosingBrackets, follows, significantTokens } from '../../flux/script'
-import { assignsV, fluxString } from '../../flux/syntax'
+import { assignsV, FLUX_KEYWORDS, fluxString } from '../../flux/syntax'
 import { type Token, unquote } from '../../influxql/tokens'
 
 export interface Reference {
@@ -55,10 +55,24 @@ function allReferences(script: string): Reference[] {
 export const referencesIn = (script: string): Reference[] =>
   assignsV(script) ? [] : allReferences(script).filter(({ name }) => !RANGE_NAMES.includes(name))
 
-/** The script with string literals in place of the variables, for the Query page, which has no variables. */
-export function withLiterals(script: string, values: Map<string, string>): string {
+function replaced(script: string, by: (name: string) => string | undefined): string {
   return referencesIn(script).reduceRight((text, { name, from, to }) => {
-    const value = values.get(name)
-    return value === undefined ? text : text.slice(0, from) + fluxString(value) + text.slice(to)
+    const replacement = by(name)
+    return replacement === undefined ? text : text.slice(0, from) + replacement + text.slice(to)
   }, script)
 }
+
+/** The script with string literals in place of the variables, for the Query page, which has no variables. */
+export function withLiterals(script: string, values: Map<string, string>): string {
+  return replaced(script, (name) => {
+    const value = values.get(name)
+    return value === undefined ? undefined : fluxString(value)
+  })
+}
+
+/** A name that Flux reserves can only stand in brackets. */
+export const withRenamedReference = (script: string, from: string, to: string): string =>
+  replaced(script, (name) => {
+    if (name !== from) return undefined
+    return FLUX_KEYWORDS.has(to) ? `v[${fluxString(to)}]` : `v.${to}`
+  })
