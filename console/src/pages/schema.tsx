@@ -75,7 +75,7 @@ function DatabaseSchema({ db, rp, measurement }: Parameters & { db: string }): J
           database={db}
           policy={rp}
           name={measurement}
-          onDropped={reload}
+          onChanged={reload}
         />
       ) : (
         <Policies database={db} onChange={reload} />

@@ -1,12 +1,13 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import type { Plan } from '../admin/plan'
+import { blankNameProblem, type Plan } from '../admin/plan'
 import { identifier, literal, source } from '../influxql/quote'
 import { useLoaded } from '../loaded'
 import { go, link } from '../route'
 import { useAccess } from '../server/access'
 import { policiesWith } from '../server/policies'
 import { fields, tags, tagValues } from '../server/schema'
+import { TextField } from './form-fields'
 import { List, Loading } from './list'
 import { Problem } from './problem'
 import { StatementDialog } from './statement-form'
@@ -23,6 +24,19 @@ const planDrop = (statement: string, subject: string): Plan => ({
   warnings: [`This permanently deletes ${subject} in all retention policies of the database.`],
   isDestructive: true,
 })
+
+function planRename(measurement: string, name: string): Plan {
+  const problem = name === measurement ? 'Enter another name.' : blankNameProblem(name)
+  if (problem) return { problem }
+
+  return {
+    statement: alter(measurement, `RENAME TO ${identifier(name)}`),
+    warnings: [
+      `Dashboards, alerts and tasks that read “${measurement}” find no points until you give them the new name.`,
+      'Writes to the old name are forwarded for a while, by default 30 days. Change your clients in that time.',
+    ],
+  }
+}
 
 function useMayAlter(database: string): boolean {
   const { canRead, canWrite } = useAccess()
@@ -108,13 +122,42 @@ function Fields({ db, rp, measurement }: Address): JSX.Element {
   )
 }
 
-function Tools({ address, onDropped }: { address: Address; onDropped(): void }): JSX.Element {
+function RenameDialog(props: { address: Address; onRenamed(): void; onClose(): void }): JSX.Element {
+  const { address, onRenamed, onClose } = props
+  const [name, setName] = useState(address.measurement)
+  const finish = (): void => {
+    onRenamed()
+    go('schema', { ...address, measurement: name })
+  }
+
+  return (
+    <StatementDialog
+      title="Rename measurement"
+      action="Rename measurement"
+      database={address.db}
+      plan={planRename(address.measurement, name)}
+      onDone={finish}
+      onClose={onClose}
+    >
+      <TextField
+        label="New name"
+        isFirst
+        hint="It applies to all retention policies."
+        value={name}
+        onChange={setName}
+      />
+    </StatementDialog>
+  )
+}
+
+function Tools({ address, onChanged }: { address: Address; onChanged(): void }): JSX.Element {
   const { db, measurement } = address
   const { isAdmin } = useAccess()
   const mayAlter = useMayAlter(db)
   const [isDropping, setDropping] = useState(false)
+  const [isRenaming, setRenaming] = useState(false)
   const finish = (): void => {
-    onDropped()
+    onChanged()
     go('schema', { db })
   }
   return (
@@ -123,15 +166,16 @@ function Tools({ address, onDropped }: { address: Address; onDropped(): void }):
         Explore
       </a>
       {mayAlter && (
-        <a class="button" href={link('query', { db, q: alter(measurement, 'RENAME TO "name"') })}>
+        <button type="button" onClick={() => setRenaming(true)}>
           Rename measurement…
-        </a>
+        </button>
       )}
       {isAdmin && (
         <button type="button" onClick={() => setDropping(true)}>
           Drop measurement…
         </button>
       )}
+      {isRenaming && <RenameDialog address={address} onRenamed={onChanged} onClose={() => setRenaming(false)} />}
       {isDropping && (
         <StatementDialog
           title="Drop measurement?"
@@ -151,11 +195,12 @@ interface Props {
   name: string
   /** If it is missing, the first policy that has the measurement is shown. */
   policy?: string
-  onDropped(): void
+  /** Called when the measurement has been renamed or dropped. */
+  onChanged(): void
 }
 
 /** The tags and fields of a measurement in one retention policy. Its props must not change. */
-export function Measurement({ database: db, name, policy, onDropped }: Props): JSX.Element {
+export function Measurement({ database: db, name, policy, onChanged }: Props): JSX.Element {
   const { value: found, error } = useLoaded('policies', (signal) => policiesWith(db, name, signal))
   const policies = found?.map((match) => match.policy.name)
   if (error) return <Problem error={error} />
@@ -176,7 +221,7 @@ export function Measurement({ database: db, name, policy, onDropped }: Props): J
           {name}
           <small>Retention policy: {rp}</small>
         </h2>
-        <Tools address={address} onDropped={onDropped} />
+        <Tools address={address} onChanged={onChanged} />
       </header>
       <h3>Tags</h3>
       <Tags {...address} />
