@@ -2,6 +2,7 @@ import { render } from 'preact'
 import { App } from './app'
 import { DISPLAY_PAGE } from './display/address'
 import { Display } from './display/page'
+import { ignoreStrayClicks } from './double-click'
 import { leavePage } from './parts/navigation'
 import { route } from './route'
 import { watchSession } from './server/access'
@@ -20,5 +21,6 @@ if (beganAsDisplay) {
 } else {
   resumeSession(leavePage)
   watchSession()
+  ignoreStrayClicks()
   render(<App />, document.body)
 }

@@ -13,9 +13,8 @@ import { go } from '../route'
 import { useAccess } from '../server/access'
 import type { DashboardCell } from './document'
 import { type Kind, KINDS } from './model'
-import { appended } from './layout'
 import { newCell, suggestedKind, suggestedName } from './new-cell'
-import { createDashboard, listDashboards, loadDashboard, replaceDashboard } from './store'
+import { appendCell, createDashboard, listDashboards } from './store'
 
 const NEW_DASHBOARD = 'new'
 const LAST_USED = 'last dashboard'
@@ -24,8 +23,7 @@ const LAST_USED = 'last dashboard'
 async function addCell(cell: DashboardCell, id: string, newName: string): Promise<string> {
   if (id === NEW_DASHBOARD) return (await createDashboard({ name: newName, charts: [cell], variables: [] })).id
 
-  const dashboard = await loadDashboard(id)
-  return (await replaceDashboard({ ...dashboard, charts: appended(dashboard.charts, cell) })).id
+  return (await appendCell({ id, cell })).id
 }
 
 function AddDialog({ execution, onClose }: { execution: Execution; onClose(): void }): JSX.Element {

@@ -53,4 +53,6 @@ export const asRecord = (value: unknown): Record<string, unknown> =>
 
 export const asRecords = (value: unknown): Record<string, unknown>[] => asList(value).map(asRecord)
 
+export const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b)
+
 export const isFlux = ({ language = 'flux' }: CellQuery): boolean => language === 'flux'

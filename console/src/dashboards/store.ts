@@ -1,7 +1,9 @@
 /** The node's routes for dashboards. */
+import { withoutDuplicates } from '../server/creation'
 import { saveFile } from '../server/download'
 import { json, request } from '../server/request'
-import { asRecords, type Dashboard, type Variable } from './document'
+import { asRecords, type Dashboard, type DashboardCell, isSame, type Variable } from './document'
+import { appended } from './layout'
 
 const PATH = 'api/v2/dashboards'
 /** The most dashboards that the node lists at once. */
@@ -23,6 +25,8 @@ export interface ImportReport {
   variables: { name: string }[]
   leftOut: { kind: string; name: string }[]
 }
+
+type NewDashboard = Omit<Dashboard, 'id' | 'revision' | 'canWrite'>
 
 const pathOf = (id: string): string => `${PATH}/${encodeURIComponent(id)}`
 
@@ -48,17 +52,21 @@ export async function listDashboards(signal?: AbortSignal): Promise<ListedDashbo
 export const loadDashboard = async (id: string, signal?: AbortSignal): Promise<Dashboard> =>
   wholeDashboard(await json(pathOf(id), { signal }))
 
-export async function createDashboard({
-  name,
-  description,
-  charts,
-  variables,
-  opensWith,
-}: Omit<Dashboard, 'id' | 'revision' | 'canWrite'>): Promise<Dashboard> {
-  return wholeDashboard(
-    await json(PATH, { method: 'POST', body: jsonBody({ name, description, charts, variables, opensWith }) }),
-  )
+async function postDashboard({ name, description, charts, variables, opensWith }: NewDashboard): Promise<Dashboard> {
+  const body = jsonBody({ name, description, charts, variables, opensWith })
+  return wholeDashboard(await json(PATH, { method: 'POST', body }))
 }
+
+async function findEqualDashboard(wanted: NewDashboard): Promise<Dashboard | undefined> {
+  const namesakes = (await listDashboards()).filter(({ name, damaged }) => name === wanted.name && !damaged)
+  const loaded = await Promise.all(namesakes.map(({ id }) => loadDashboard(id)))
+  return loaded.find(({ charts, variables }) => isSame([charts, variables], [wanted.charts, wanted.variables]))
+}
+
+export const createDashboard: (dashboard: NewDashboard) => Promise<Dashboard> = withoutDuplicates(
+  postDashboard,
+  findEqualDashboard,
+)
 
 /** Fails with status 409 if the node has another revision. */
 export async function replaceDashboard({
@@ -73,6 +81,20 @@ export async function replaceDashboard({
   const body = jsonBody({ revision, name, description, charts, variables, opensWith })
   return wholeDashboard(await json(pathOf(id), { method: 'PUT', body }))
 }
+
+/** Adds a cell to a dashboard that is not open. */
+export const appendCell: (addition: { id: string; cell: DashboardCell }) => Promise<Dashboard> = withoutDuplicates(
+  async ({ id, cell }) => {
+    const dashboard = await loadDashboard(id)
+    return replaceDashboard({ ...dashboard, charts: appended(dashboard.charts, cell) })
+  },
+  async ({ id, cell }) => {
+    const dashboard = await loadDashboard(id)
+    const isEqual = ({ kind, name, queries }: DashboardCell): boolean =>
+      isSame([kind, name, queries], [cell.kind, cell.name, cell.queries])
+    return dashboard.charts.some(isEqual) ? dashboard : undefined
+  },
+)
 
 export const deleteDashboard = (id: string): Promise<Response> => request(pathOf(id), { method: 'DELETE' })
 

@@ -1,4 +1,6 @@
 /** The node's Flux tasks. */
+import { isSameScript } from '../tasks/edits'
+import { withoutDuplicates } from './creation'
 import { json, request } from './request'
 
 const PATH = 'api/v2/tasks'
@@ -50,7 +52,7 @@ interface TaskPage<T> {
   links: { next?: string }
 }
 
-async function allPages<T extends Task>(type: 'basic' | undefined, signal: AbortSignal): Promise<T[]> {
+async function allPages<T extends Task>(type: 'basic' | undefined, signal?: AbortSignal): Promise<T[]> {
   const all: T[] = []
   for (;;) {
     const page = await json<TaskPage<T>>(PATH, { signal, parameters: { type, after: all.at(-1)?.id } })
@@ -62,7 +64,7 @@ async function allPages<T extends Task>(type: 'basic' | undefined, signal: Abort
 /** All tasks, by name. */
 export const tasks = (signal: AbortSignal): Promise<Task[]> => allPages('basic', signal)
 
-export const tasksWithScripts = (signal: AbortSignal): Promise<TaskWithScript[]> => allPages(undefined, signal)
+export const tasksWithScripts = (signal?: AbortSignal): Promise<TaskWithScript[]> => allPages(undefined, signal)
 
 /** The origins that tasks may send to. */
 export async function loadOrigins(signal: AbortSignal): Promise<string[]> {
@@ -77,8 +79,16 @@ export function taskPath(id: string): string {
 
 export const loadTask = (id: string, signal?: AbortSignal): Promise<TaskWithScript> => json(taskPath(id), { signal })
 
-export const createTask = (fields: TaskFields): Promise<TaskWithScript> =>
-  json(PATH, { method: 'POST', body: JSON.stringify(fields) })
+async function findEqualTask({ flux, description = '', status }: TaskFields): Promise<TaskWithScript | undefined> {
+  return (await tasksWithScripts()).find(
+    (task) => isSameScript(task.flux, flux) && (task.description ?? '') === description && task.status === status,
+  )
+}
+
+export const createTask: (fields: TaskFields) => Promise<TaskWithScript> = withoutDuplicates(
+  (fields) => json(PATH, { method: 'POST', body: JSON.stringify(fields) }),
+  findEqualTask,
+)
 
 export const updateTask = (id: string, changes: Partial<TaskFields>): Promise<TaskWithScript> =>
   json(taskPath(id), { method: 'PATCH', body: JSON.stringify(changes) })

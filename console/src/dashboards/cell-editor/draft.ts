@@ -1,5 +1,5 @@
 /** A cell that is being edited, and what saving it does to its dashboard. */
-import type { DashboardCell } from '../document'
+import { type DashboardCell, isSame } from '../document'
 import { appended } from '../layout'
 import { readCell } from '../model'
 import { sizeOf } from '../new-cell'
@@ -10,8 +10,6 @@ export interface CellDraft {
   original: DashboardCell
   edited: DashboardCell
 }
-
-const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b)
 
 export const hasChanges = ({ original, edited }: CellDraft): boolean => !isSame(original, edited)
 
