@@ -100,11 +100,11 @@ function withKnownColumns(leftOut: string[], linked: Definition, columns: Column
 
 export function AlertForm({ draft, stored, storedScript, leftOut, save }: Props): JSX.Element {
   const access = useAccess()
-  const [{ definition: edited, baseScript }, setDraft] = useDraft<Draft>(draft, {
-    definition: stored,
-    baseScript: storedScript,
-  })
   const isNew = storedScript === undefined
+  const initial = { definition: stored, baseScript: storedScript }
+  const [{ definition: edited, baseScript }, setDraft] = useDraft<Draft>(draft, initial, () =>
+    isNew ? 'A new alert' : `The alert “${nameOf(stored)}”`,
+  )
   const columns = useColumns(edited)
   const definition = columns.value ? fitToColumns(edited, columns.value, isNew) : edited
   const [refusal, setRefusal] = useState<Error>()

@@ -1,4 +1,5 @@
 /** An open dashboard with the user's edits. Each edit is saved at once, and is kept on the page until that succeeds. */
+import { draftOf } from '../drafts'
 import { hasStatus } from '../server/request'
 import { Shared } from '../shared'
 import type { Dashboard } from './document'
@@ -19,8 +20,10 @@ export class DashboardEditor {
   private isSaving = false
 
   constructor(private readonly id: string) {
-    // The browser asks before a reload loses an edit.
-    const ask = (event: Event): void => event.preventDefault()
+    // The browser asks before a reload loses an edit, unless signing out has discarded it already.
+    const ask = (event: Event): void => {
+      if (editorDraft(id).value === this) event.preventDefault()
+    }
     this.state.listen(() => {
       if (this.state.value.hasEdits) addEventListener('beforeunload', ask)
       else removeEventListener('beforeunload', ask)
@@ -93,6 +96,12 @@ export class DashboardEditor {
     }
   }
 }
+
+/** Keeps the editor of a dashboard during a visit to another page. */
+export const editorDraft = (id: string): Shared<DashboardEditor | undefined> =>
+  draftOf<DashboardEditor>(`dashboard ${id}`, ({ state: { value } }) =>
+    value.hasEdits ? `The dashboard “${value.dashboard?.name}”` : undefined,
+  )
 
 /** Whether somebody else has changed or deleted the dashboard, so that saving again cannot succeed. */
 export const isOvertaken = (error: Error): boolean => hasStatus(error, 409) || hasStatus(error, 404)

@@ -16,8 +16,8 @@ import { type CellDraft, hasChanges, withDraft } from './cell-editor/draft'
 import { CellEditor } from './cell-editor/page'
 import { DeleteDialog, RenameDialog } from './dialogs'
 import { type Dashboard, isFlux } from './document'
-import { queriesOf, readCell } from './model'
-import { DashboardEditor, isOvertaken } from './editor'
+import { cellName, queriesOf, readCell } from './model'
+import { DashboardEditor, editorDraft, isOvertaken } from './editor'
 import { blankCell } from './new-cell'
 import { downloadTemplate } from './store'
 import { VariablesDialog } from './variables-dialog'
@@ -25,7 +25,7 @@ import { VariablesDialog } from './variables-dialog'
 /** An editor with unsaved edits outlives a visit to another page. Any other starts from the stored dashboard. */
 function useEditor(id: string): DashboardEditor {
   const editor = useMemo(() => {
-    const draft = draftOf<DashboardEditor>(`dashboard ${id}`)
+    const draft = editorDraft(id)
     if (!draft.value?.state.value.hasEdits) draft.value = new DashboardEditor(id)
     return draft.value
   }, [id])
@@ -87,7 +87,11 @@ function OpeningButton({ dashboard, editor, parameters }: OpenProps): JSX.Elemen
 /** Shows the dashboard, or the editor of one of its cells. */
 function OpenDashboard({ dashboard, editor, parameters }: OpenProps): JSX.Element {
   const key = `cell of dashboard ${dashboard.id}`
-  const [draft, setDraft] = useDraft<CellDraft | undefined>(key, undefined)
+  const [draft, setDraft] = useDraft<CellDraft | undefined>(key, undefined, (kept) =>
+    kept && hasChanges(kept)
+      ? `The cell “${cellName(readCell(kept.edited))}” of the dashboard “${dashboard.name}”`
+      : undefined,
+  )
 
   // The browser's Back button cannot be made to ask, so a draft with changes waits for the user's return.
   useEffect(

@@ -1,16 +1,24 @@
 import { useState } from 'preact/hooks'
 import { meets } from '../admin/requirements'
+import { unsavedEdits } from '../drafts'
 import { PAGES } from '../pages'
 import { link, setRoute } from '../route'
 import { useSession } from '../server/access'
 import { leave } from '../server/session'
+import { ask } from './change'
 
 /** The current address may hold a statement that the next user must not run. */
 export function leavePage(): void {
   setRoute({ page: 'overview', parameters: {} }, 'replaceState')
 }
 
-function signOut(): void {
+async function signOut(): Promise<void> {
+  const unsaved = unsavedEdits()
+  if (unsaved.length > 0) {
+    const lead = 'Signing out discards your unsaved changes to:'
+    if (!(await ask({ action: 'Sign out', lead, statement: unsaved.join('\n'), run: async () => {} }))) return
+  }
+
   leavePage()
   leave()
 }

@@ -14,7 +14,8 @@ interface Props {
   draft: string
   /** The stored task, or what a new one begins with. */
   stored: TaskFields
-  isNew?: boolean
+  /** The name of the stored task. It is missing for a new one. */
+  name?: string
   /** The error of the last run, if that ran the stored script. */
   runError?: string
   /** Returns `undefined` if the user has canceled. */
@@ -36,8 +37,10 @@ function finishDraft(key: string, submitted: Edits, saved: TaskWithScript): void
   if (latest !== submitted) draftOf<Edits>(draftKey(saved.id)).value = { ...latest, baseScript: saved.flux }
 }
 
-export function TaskForm({ draft, stored, isNew, runError, save, onSaved }: Props): JSX.Element {
-  const [edits, setEdits] = useDraft(draft, NO_EDITS)
+export function TaskForm({ draft, stored, name, runError, save, onSaved }: Props): JSX.Element {
+  const isNew = name === undefined
+  const subject = isNew ? 'A new task' : `The task “${name}”`
+  const [edits, setEdits] = useDraft(draft, NO_EDITS, (kept) => changedFields(stored, kept) && subject)
   const [refusal, setRefusal] = useState<{ error: Error; script: string }>()
   const [isSaving, setSaving] = useState(false)
   const { flux, description = '', status } = editedFields(stored, edits)

@@ -42,7 +42,6 @@ export function NewTask({ parameters }: { parameters: Record<string, string> }):
         key={draft}
         draft={draft}
         stored={stored}
-        isNew
         save={(submitted): Promise<TaskWithScript> => createTask(editedFields(stored, submitted))}
         onSaved={open}
       />

@@ -108,6 +108,7 @@ function LoadedTask({ task, runs, error, refresh }: WatchedTask & { task: TaskWi
       <TaskForm
         draft={draftKey(id)}
         stored={task}
+        name={task.name}
         runError={currentRunError(task)}
         save={(submitted) => saveTask(id, submitted)}
         onSaved={refresh}
