@@ -11,6 +11,8 @@ export interface EditorState {
   /** Whether the node has yet to accept an edit. */
   hasEdits: boolean
   saveError?: Error
+  /** Why the edits could not be saved as a copy. */
+  copyError?: Error
 }
 
 export class DashboardEditor {
@@ -91,7 +93,7 @@ export class DashboardEditor {
       this.state.value = { hasEdits: false }
       return copy.id
     } catch (error) {
-      this.update({ saveError: error as Error })
+      this.update({ copyError: error as Error })
       return undefined
     }
   }

@@ -35,6 +35,7 @@ function useEditor(id: string): DashboardEditor {
 }
 
 function UnsavedEdits({ editor, error }: { editor: DashboardEditor; error: Error }): JSX.Element {
+  const { copyError } = useShared(editor.state)
   const saveAsCopy = async (): Promise<void> => {
     const id = await editor.saveAsCopy()
     if (id) go('dashboards', { id })
@@ -44,6 +45,7 @@ function UnsavedEdits({ editor, error }: { editor: DashboardEditor; error: Error
   return (
     <div class="problem unsaved-edits" role="alert">
       <p>Your changes are not saved. {isOvertaken(error) ? overtaken : error.message}</p>
+      {copyError && <p>{copyError.message}</p>}
       <p class="tools">
         {isOvertaken(error) ? (
           <button type="button" onClick={saveAsCopy}>
