@@ -132,12 +132,52 @@ function OpenDashboard({ dashboard, editor, parameters }: OpenProps): JSX.Elemen
   )
 }
 
-function Overview(props: OpenProps & { onOpenEditor(index?: number): void }): JSX.Element {
-  const { dashboard, editor, parameters, onOpenEditor } = props
-  const { saveError, hasEdits } = useShared(editor.state)
-  const canEdit = dashboard.canWrite
+type DialogName = 'display' | 'variables' | 'rename' | 'delete'
+
+interface OverviewProps extends OpenProps {
+  onOpenEditor(index?: number): void
+}
+
+function Actions(props: OverviewProps & { onDownload(): void; onDialog(name: DialogName): void }): JSX.Element {
+  const { dashboard, editor, parameters, onOpenEditor, onDownload, onDialog } = props
+  const { hasEdits } = useShared(editor.state)
   const mayShowOnDisplay = useMayShowOnDisplay()
-  const [dialog, setDialog] = useState<'display' | 'variables' | 'rename' | 'delete'>()
+
+  return (
+    <div class="foldable">
+      <button type="button" disabled={hasEdits} onClick={onDownload}>
+        Download
+      </button>
+      {mayShowOnDisplay && (
+        <button type="button" onClick={() => onDialog('display')}>
+          Show on a display…
+        </button>
+      )}
+      {dashboard.canWrite && (
+        <>
+          <button type="button" onClick={() => onOpenEditor()}>
+            New cell
+          </button>
+          <button type="button" onClick={() => onDialog('variables')}>
+            Variables…
+          </button>
+          <OpeningButton dashboard={dashboard} editor={editor} parameters={parameters} />
+          <button type="button" onClick={() => onDialog('rename')}>
+            Rename…
+          </button>
+          <button type="button" onClick={() => onDialog('delete')}>
+            Delete…
+          </button>
+        </>
+      )}
+    </div>
+  )
+}
+
+function Overview(props: OverviewProps): JSX.Element {
+  const { dashboard, editor, parameters, onOpenEditor } = props
+  const { saveError } = useShared(editor.state)
+  const [dialog, setDialog] = useState<DialogName>()
   const [download, setDownload] = useState<{ error?: Error }>()
   const [isFolded, setFolded] = useState(true)
 
@@ -152,33 +192,7 @@ function Overview(props: OpenProps & { onOpenEditor(index?: number): void }): JS
       <button type="button" class="unfold" aria-expanded={!isFolded} onClick={() => setFolded(!isFolded)}>
         Options
       </button>
-      <div class="foldable">
-        <button type="button" disabled={hasEdits} onClick={startDownload}>
-          Download
-        </button>
-        {mayShowOnDisplay && (
-          <button type="button" onClick={() => setDialog('display')}>
-            Show on a display…
-          </button>
-        )}
-        {canEdit && (
-          <>
-            <button type="button" onClick={() => onOpenEditor()}>
-              New cell
-            </button>
-            <button type="button" onClick={() => setDialog('variables')}>
-              Variables…
-            </button>
-            <OpeningButton dashboard={dashboard} editor={editor} parameters={parameters} />
-            <button type="button" onClick={() => setDialog('rename')}>
-              Rename…
-            </button>
-            <button type="button" onClick={() => setDialog('delete')}>
-              Delete…
-            </button>
-          </>
-        )}
-      </div>
+      <Actions {...props} onDownload={startDownload} onDialog={setDialog} />
     </>
   )
 
@@ -197,7 +211,7 @@ function Overview(props: OpenProps & { onOpenEditor(index?: number): void }): JS
           dashboard={dashboard}
           parameters={parameters}
           onOpenEditor={onOpenEditor}
-          onEdit={canEdit ? (charts) => editor.edit({ charts }) : undefined}
+          onEdit={dashboard.canWrite ? (charts) => editor.edit({ charts }) : undefined}
         />
         {dialog === 'display' && <DisplayDialog dashboard={dashboard} parameters={parameters} onClose={closeDialog} />}
         {dialog === 'variables' && (

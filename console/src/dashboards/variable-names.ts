@@ -62,7 +62,7 @@ export function withChangedVariable(
   }
 }
 
-/** The labels of a link that was made before a variable was renamed, under the present names. A display keeps its link for years. */
+/** What a link from before a renaming has chosen, under the present names. A display keeps its link for years. */
 export function labelsOfFormerNames(
   variables: Variable[],
   labels: Map<string, string>,
