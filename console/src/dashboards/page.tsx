@@ -197,7 +197,7 @@ function Overview(props: OverviewProps): JSX.Element {
   )
 
   return (
-    <div class={isFolded ? 'folded' : undefined}>
+    <div class={isFolded ? 'folding folded' : 'folding'}>
       <Page title={dashboard.name} tools={tools}>
         {dashboard.description && <p class="note lead dashboard-description">{dashboard.description}</p>}
         {saveError && <UnsavedEdits editor={editor} error={saveError} />}

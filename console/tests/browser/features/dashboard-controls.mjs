@@ -68,7 +68,7 @@ export function yesterday_is_that_of_the_zone_in_the_address_and_otherwise_that_
   })
 }
 
-export function dashboard_on_a_phone_begins_in_the_upper_third_and_unfolds_its_other_controls(browser, node) {
+export function dashboard_on_a_phone_leaves_the_screen_to_its_cells_and_unfolds_its_other_controls(browser, node) {
   const cells = [statement('last', 'SELECT last(v) FROM m WHERE room = $room')]
   const variables = [constant('room', 'a room with a name that is longer than the screen is wide')]
 
@@ -77,10 +77,9 @@ export function dashboard_on_a_phone_begins_in_the_upper_third_and_unfolds_its_o
     await go(page, 'dashboards', { id })
     await setting(page, 'room').waitFor()
 
-    // A node without authentication has a banner above the heading.
-    const banner = node.user ? 0 : (await page.locator('.banner').first().boundingBox()).height
-    const top = (await cellOf(page, 'last').boundingBox()).y - banner
-    ok(top < PHONE.height / 3, `the first cell begins at ${top}`)
+    const heading = await page.getByRole('heading', { name: 'Home' }).boundingBox()
+    const height = (await cellOf(page, 'last').boundingBox()).y - heading.y
+    ok(height < PHONE.height / 5, `the controls are ${height} pixels high`)
 
     await button(page, 'Options').click()
     await setting(page, 'Time zone').waitFor()
