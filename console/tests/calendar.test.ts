@@ -2,8 +2,10 @@ import { deepEqual, equal, match } from 'node:assert/strict'
 import { test } from 'node:test'
 import { unfinishedPoint } from '../src/chart/plot'
 import { suggestedGeometry } from '../src/chart/suggestion'
-import { runningSince, withRange } from '../src/influxql/range'
+import { type Range, timeBuckets, withRange } from '../src/influxql/range'
 import type { Language } from '../src/language'
+import { withResultDays } from '../src/result/days'
+import { Table } from '../src/result/table'
 import { periodBounds } from '../src/time/calendar'
 import { randomSource } from './random.mjs'
 
@@ -43,13 +45,6 @@ test('a range until now begins with the first whole period of its statement', (c
     ['influxql', "$time GROUP BY time(24h) tz('Europe/Berlin')", '2026-03-23T23:00Z'],
     ['influxql', '$time GROUP BY time(1w)', '2026-03-19T00:00Z'],
     ['influxql', '$time GROUP BY time(1w, -3d)', '2026-03-23T00:00Z'],
-    [
-      'sql',
-      "SELECT toStartOfInterval(time, INTERVAL 1 WEEK, 'Asia/Tokyo') WHERE $time GROUP BY 1",
-      '2026-03-22T15:00Z',
-    ],
-    ['sql', "SELECT date_trunc('month', time) WHERE $time GROUP BY 1", '2026-03-01T00:00Z'],
-    ['sql', 'SELECT toStartOfInterval(time, INTERVAL 24 hour) WHERE $time GROUP BY 1', '2026-03-24T00:00Z'],
     ['flux', `option location = timezone.fixed(offset: 8h)\n${flux}`, '2026-02-28T16:00Z'],
     ['flux', `option location = timezone.location(name: "Europe/Berlin")\n${flux}`, '2026-02-28T23:00Z'],
   ]
@@ -60,16 +55,21 @@ test('a range until now begins with the first whole period of its statement', (c
   }
 })
 
-test('fixed times, shorter time buckets and other statements keep their exact start', () => {
-  match(withRange('$time GROUP BY time(1d)', { from: 5, to: 9 }), /^time >= 5ms AND time < 9ms/)
+test('fixed times grow to whole days at both ends', () => {
+  match(withRange('$time GROUP BY time(1d)', { from: 5, to: 9 }), /^time >= 0ms AND time < 86400000ms/)
+  match(withRange('$time GROUP BY time(1d)', { from: 0, to: 86_400_000 }), /^time >= 0ms AND time < 86400000ms/)
+})
+
+test('shorter time buckets and other statements keep their exact start', () => {
+  match(withRange('$time GROUP BY time(1h)', { from: 5, to: 9 }), /^time >= 5ms AND time < 9ms/)
   match(withRange('$time GROUP BY time(1h); $time GROUP BY time(1d)', { last: '7d' }), /^time >= now\(\) - 7d.*\dms/)
   match(withRange('SELECT a WHERE $time AND toDate(time) > b GROUP BY a', { last: '7d' }, 'sql'), /now\(\) - INTERVAL/)
 })
 
 test('a day is still running only in a range that reaches the present', () => {
   const daily = 'GROUP BY time(1d)'
-  equal(runningSince(daily, { last: '7d' }, 'influxql', NOW), Date.parse('2026-03-31'))
-  equal(runningSince(daily, { period: 'last-month', timeZone: 'UTC' }, 'influxql', NOW), undefined)
+  equal(timeBuckets(daily, { last: '7d' }, 'influxql', NOW)?.runningSince, Date.parse('2026-03-31'))
+  equal(timeBuckets(daily, { period: 'last-month', timeZone: 'UTC' }, 'influxql', NOW)?.runningSince, undefined)
 })
 
 test('totals are suggested as bars only by days or longer', () => {
@@ -85,22 +85,19 @@ test('the running day is marked although empty days follow it, also if a day has
   const marked = (text: string, language: Language) =>
     unfinishedPoint({
       times,
-      runningSince: runningSince(text, { period: 'this-week', timeZone: 'UTC' }, language, NOW),
+      buckets: timeBuckets(text, { period: 'this-week', timeZone: 'UTC' }, language, NOW),
     })
 
   deepEqual([marked('GROUP BY time(1d)', 'influxql'), marked('aggregateWindow(every: 1d, fn: sum)', 'flux')], [1, 2])
 })
 
-test('a total of days keeps its exact range, but days that are only converted are whole', (context) => {
+test('a total of days keeps its exact range, but the days of a statement’s own rows are whole', (context) => {
   context.mock.method(Date, 'now', () => NOW)
   const daily = '(SELECT sum(v) AS x FROM m WHERE $time GROUP BY time(1d))'
   const flux = 'range(start: v.timeRangeStart) |> '
   const cases: [Language, string, boolean][] = [
     ['influxql', `SELECT sum(x) FROM ${daily}`, false],
-    ['influxql', `SELECT (x * 2) FROM ${daily}`, true],
     ['influxql', `SELECT max(x) FROM ${daily} GROUP BY time(1d)`, true],
-    ['sql', 'SELECT sum(v), max(toDate(time)) FROM m WHERE $time GROUP BY e', false],
-    ['sql', 'SELECT sum(x) FROM (SELECT sum(v) AS x FROM m WHERE $time GROUP BY toDate(time))', false],
     ['flux', `${flux}aggregateWindow(every: 1d, fn: sum) |> sum()`, false],
     ['flux', `${flux}aggregateWindow(every: 1d, fn: (tables=<-, column) => tables |> integral())`, true],
     ['flux', `${flux}window(every: 1d) |> sum()`, true],
@@ -125,4 +122,65 @@ test('a period of the calendar has the zone of the statement’s days, and can e
     withRange(daily, { period: 'today', timeZone: 'UTC', endsNow: true }),
     new RegExp(`^time >= ${today}ms AND time <= now`),
   )
+})
+
+/** The bounds with which a statement runs again after a result with these times, or `undefined` if it need not. */
+function revisedBounds(language: Language, text: string, range: Range, times: string[]): string | undefined {
+  const table = new Table(language)
+  table.add({ columns: ['time', 'v'], values: times.map((time) => [time, 1]) })
+  const judged = withResultDays(text, language, range, [table], NOW)
+
+  const bounds = withRange(text, judged.range, language).match(/\d{13}/g) ?? []
+  return judged.isCut ? bounds.map((ms) => new Date(Number(ms)).toISOString().slice(5, 13)).join(' to ') : undefined
+}
+
+const midnights = (...days: string[]): string[] => days.map((day) => `2026-${day}T00:00:00Z`)
+const SQL_DAYS = 'SELECT * FROM (SELECT any_function(time) AS t FROM m WHERE $time GROUP BY t)'
+
+test('a result whose first day, week or month begins before the range is read again from that start', (context) => {
+  context.mock.method(Date, 'now', () => NOW)
+  const inBerlin = SQL_DAYS.replace('(time)', "(time, 'Europe/Berlin')")
+  const subquery = "SELECT round(x) FROM (SELECT sum(v) AS x FROM m WHERE $time GROUP BY time(1d) tz('Asia/Tokyo'))"
+  const cases: [Language, string, string[], string][] = [
+    ['sql', SQL_DAYS, midnights('03-25', '03-24', '03-26'), '03-24T00'],
+    ['sql', SQL_DAYS, midnights('03-24', '03-27'), '03-24T00'],
+    ['sql', SQL_DAYS, midnights('03-19', '03-26'), '03-19T00'],
+    ['sql', SQL_DAYS, midnights('03-01'), '03-01T00'],
+    ['sql', inBerlin, ['2026-03-24', '2026-03-30'], '03-23T23'],
+    ['sql', inBerlin, ['2026-03-23T23:00:00Z', '2026-03-29T22:00:00Z'], '03-23T23'],
+    ['influxql', subquery, ['2026-03-24T00:00:00+09:00'], '03-23T15'],
+  ]
+
+  for (const [language, text, times, start] of cases) {
+    equal(revisedBounds(language, text, { last: '7d' }, times), start, times.join())
+  }
+})
+
+test('a result whose last day ends after a fixed range is read again until that end', () => {
+  const range = { from: Date.parse('2026-03-02'), to: Date.parse('2026-03-03T12:00Z') }
+  equal(revisedBounds('sql', SQL_DAYS, range, midnights('03-02', '03-03')), '03-02T00 to 03-04T00')
+})
+
+test('a result of totals, short time buckets, shifted times or plain points is not read again', () => {
+  const total = 'SELECT sum(x) FROM (SELECT sum(v) AS x FROM m WHERE $time GROUP BY time(1d))'
+  const cases: [Language, string, string[]][] = [
+    ['influxql', total, ['1970-01-01T00:00:00Z']],
+    ['sql', SQL_DAYS, ['2026-03-24T06:00:00Z', '2026-03-24T12:00:00Z']],
+    ['sql', SQL_DAYS, ['2026-03-24T06:00:00Z']],
+    ['sql', SQL_DAYS, midnights('02-24', '02-25')],
+    ['sql', SQL_DAYS, midnights('03-25', '03-31')],
+    ['sql', 'SELECT toDate(time), v FROM m WHERE $time', midnights('03-24', '03-25')],
+  ]
+
+  for (const [language, text, times] of cases) {
+    equal(revisedBounds(language, text, { last: '7d' }, times), undefined, times.join())
+  }
+})
+
+test('windows that are timed like the builder’s have the interval of InfluxQL', () => {
+  const script = 'aggregateWindow(every: v.windowPeriod, fn: sum, timeSrc: "_start")'
+
+  for (const last of ['5m', '1h', '24h', '7d', '365d']) {
+    equal(withRange(script, { last }, 'flux'), script.replace('v.windowPeriod', withRange('$interval', { last })))
+  }
 })

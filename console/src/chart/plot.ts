@@ -1,8 +1,9 @@
 /** Draws one chart with uPlot. */
 import uPlot from 'uplot'
+import type { TimeBuckets } from '../influxql/range'
 import type { Lines, Value } from '../result/lines'
 import { DAY_MS, wallClock, type Zone, zoneName } from '../time/zone'
-import { barPaths, usualDistanceOf } from './bar-paths'
+import { type BarSpan, barAt, barPaths, barSpans, usualDistanceOf } from './bar-paths'
 import { legendValue, timeLabels, valueLabels } from './labels'
 import { isDrawable, type Segment, segments, stacked } from './layout'
 import { legendName, sharedLength } from './legend'
@@ -12,8 +13,8 @@ export interface TimeAxis {
   span?: { from: number; to: number }
   /** The time until which the last state of a series is known to last. By default, that is the last point. */
   knownUntil?: number
-  /** The start of the day, week or month that is still running. */
-  runningSince?: number
+  /** The time buckets that the points stand for, if they are known. */
+  buckets?: TimeBuckets
   /** Receives the range that the user has dragged over. Without it, dragging zooms the chart. */
   onRange?(from: number, to: number): void
   /** Called on a double click, which undoes the zoom. */
@@ -75,6 +76,7 @@ function lineSeries(
   { label, values, isOnRightAxis }: PlotSettings['lines'][number],
   index: number,
   sharedCharacters: number,
+  bars: BarSpan[],
 ): uPlot.Series {
   const { times, isDark, hiddenLines, isStepped, hasBars, isShaded, isStacked, valueText = legendValue } = settings
   const parts = lineParts(settings, values)
@@ -99,7 +101,7 @@ function lineSeries(
   if (hasBars && !isOnRightAxis) {
     return {
       ...common,
-      paths: barPaths(times, isStacked === true),
+      paths: barPaths(bars, settings),
       width: 0,
       fill: colour(isStacked ? 1 : 0.7),
       points: { show: false },
@@ -159,19 +161,23 @@ function drawThreshold(plot: uPlot, threshold: number, isDark: boolean): void {
 export const UNFINISHED_REMARK = 'The shaded period is still running.'
 
 /** The index of the running period's point, or -1. A range such as This month may have empty periods after it. */
-export const unfinishedPoint = ({ times, runningSince }: Pick<PlotSettings, 'times' | 'runningSince'>): number =>
-  runningSince === undefined ? -1 : times.findIndex((time) => time >= runningSince)
+export function unfinishedPoint({ times, buckets }: Pick<PlotSettings, 'times' | 'buckets'>): number {
+  const runningSince = buckets?.runningSince
+  return runningSince === undefined ? -1 : times.findIndex((time) => time >= runningSince)
+}
 
-export const hasUnfinishedPoint = (chart: Pick<PlotSettings, 'times' | 'runningSince'>): boolean =>
+export const hasUnfinishedPoint = (chart: Pick<PlotSettings, 'times' | 'buckets'>): boolean =>
   unfinishedPoint(chart) >= 0
 
-/** Shades the surroundings of the running period's point. */
-function drawUnfinished({ ctx: context, bbox, valToPos }: uPlot, settings: PlotSettings): void {
+/** Shades the running period's bar, or the surroundings of its point. */
+function drawUnfinished({ ctx: context, bbox, valToPos }: uPlot, settings: PlotSettings, bars: BarSpan[]): void {
   const { times, isDark } = settings
-  const time = times[unfinishedPoint(settings)] ?? 0
+  const unfinished = unfinishedPoint(settings)
+  const time = times[unfinished] ?? 0
   const reach = (usualDistanceOf(times) ?? DAY_MS) / 2
-  const left = Math.max(valToPos(time - reach, 'x', true), bbox.left)
-  const right = Math.min(valToPos(time + reach, 'x', true), bbox.left + bbox.width)
+  const { from, to } = bars.find(({ point }) => point >= unfinished) ?? { from: time - reach, to: time + reach }
+  const left = Math.max(valToPos(from, 'x', true), bbox.left)
+  const right = Math.min(valToPos(to, 'x', true), bbox.left + bbox.width)
 
   context.save()
   context.fillStyle = isDark ? 'rgb(255 255 255 / 0.16)' : 'rgb(120 120 120 / 0.2)'
@@ -179,14 +185,23 @@ function drawUnfinished({ ctx: context, bbox, valToPos }: uPlot, settings: PlotS
   context.restore()
 }
 
-/** The ends of the time axis, unless the points decide them. A bar needs room on both sides of its time. */
-function timeBounds({ times, span, hasBars }: PlotSettings): { min: number; max: number } | undefined {
-  const first = times[0] ?? span?.from
-  const last = times.at(-1) ?? span?.to
-  if (first === undefined || last === undefined || !(span || hasBars)) return undefined
+/** The ends of the time axis, unless the points decide them. They leave room for the first and the last bar. */
+function timeBounds({ times, span }: PlotSettings, bars: BarSpan[]): { min: number; max: number } | undefined {
+  if (!span && bars.length === 0) return undefined
 
-  const margin = hasBars ? (usualDistanceOf(times) ?? (span ? (span.to - span.from) / 10 : DAY_MS)) / 2 : 0
-  return { min: Math.min(span?.from ?? first, first - margin), max: Math.max(span?.to ?? last, last + margin) }
+  const ends = [times[0], times.at(-1), span?.from, span?.to, bars[0]?.from, bars.at(-1)?.to]
+  const known = ends.filter((time) => time !== undefined)
+  return { min: Math.min(...known), max: Math.max(...known) }
+}
+
+/** The legend shows the bar under the pointer, although the time of the next one may be nearer. */
+function barCursor({ lines }: PlotSettings, bars: BarSpan[]): uPlot.Cursor {
+  return {
+    dataIdx: (_, series, nearest, time) =>
+      lines[series - 1]?.isOnRightAxis ? nearest : (barAt(bars, time)?.point ?? nearest),
+    // A dot would lie beside its bar.
+    points: { show: false },
+  }
 }
 
 /** The ends of a value axis for values between these limits. */
@@ -208,7 +223,8 @@ export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
   const { lines, zone, onRange, hiddenLines, isDark } = settings
   const threshold =
     settings.threshold !== undefined && isDrawable({ values: [settings.threshold] }) ? settings.threshold : undefined
-  const bounds = timeBounds(settings)
+  const bars = settings.hasBars ? barSpans(settings) : []
+  const bounds = timeBounds(settings, bars)
   // Bars are measured from zero.
   const includedValue = threshold ?? (settings.hasBars ? 0 : undefined)
   const selectRange = (plot: uPlot): void => {
@@ -233,7 +249,7 @@ export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
     ms: 1,
     padding: [null, RIGHT_PADDING_PX, null, null],
     tzDate: (time): Date => (zone === 'utc' ? uPlot.tzDate(new Date(time), 'Etc/UTC') : new Date(time)),
-    cursor: { drag: { setScale: !onRange }, focus: { prox: 24 } },
+    cursor: { drag: { setScale: !onRange }, focus: { prox: 24 }, ...(bars.length > 0 && barCursor(settings, bars)) },
     focus: { alpha: 0.3 },
     scales: {
       x: bounds ? { range: [bounds.min, bounds.max] } : {},
@@ -242,12 +258,12 @@ export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
     axes: axes(settings),
     series: [
       { label: zoneName(zone), value: (_, time): string => (typeof time === 'number' ? wallClock(time, zone) : '') },
-      ...lines.map((line, index) => lineSeries(settings, line, index, sharedCharacters)),
+      ...lines.map((line, index) => lineSeries(settings, line, index, sharedCharacters, bars)),
     ],
     hooks: {
       setSelect: [selectRange],
       setSeries: [recordHidden],
-      drawAxes: hasUnfinishedPoint(settings) ? [(plot): void => drawUnfinished(plot, settings)] : [],
+      drawAxes: hasUnfinishedPoint(settings) ? [(plot): void => drawUnfinished(plot, settings, bars)] : [],
       draw: threshold === undefined ? [] : [(plot): void => drawThreshold(plot, threshold, isDark)],
     },
   }

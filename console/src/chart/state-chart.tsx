@@ -28,11 +28,12 @@ interface Bar {
 function barsOf({ changes }: StateRow, from: number, to: number, end: number): Bar[] {
   const x = (time: number): number => (WIDTH * (time - from)) / (to - from)
 
-  return changes.map(({ time, value }, index) => {
+  const bars = changes.map(({ time, value }, index) => {
     const next = changes[index + 1]?.time ?? end
-    const left = Math.min(x(time), WIDTH - MIN_BAR_WIDTH)
+    const left = Math.min(Math.max(x(time), 0), WIDTH - MIN_BAR_WIDTH)
     return { value, from: time, to: next, left, width: Math.max(x(next) - left, MIN_BAR_WIDTH) }
   })
+  return bars.filter((bar) => bar.from >= from || bar.to > from)
 }
 
 interface TrackProps {
@@ -88,18 +89,20 @@ function coloursOf(values: string[], isDark: boolean): Map<string, string> {
   ])
 }
 
-export function StateChart({
-  states,
-  span,
-  knownUntil,
-}: { states: States } & Pick<TimeAxis, 'span' | 'knownUntil'>): JSX.Element {
+interface Props extends Pick<TimeAxis, 'span' | 'knownUntil'> {
+  states: States
+  /** Whether points before the span only give the states with which it begins. */
+  startsWithSpan?: boolean
+}
+
+export function StateChart({ states, span, startsWithSpan, knownUntil }: Props): JSX.Element {
   const zone = useShared(chosenZone)
   const isDark = useMedia('(prefers-color-scheme: dark)')
   const colours = useMemo(() => coloursOf(states.values, isDark), [states, isDark])
   const [pointed, setPointed] = useState<Bar>()
 
   const end = Math.max(states.to, knownUntil ?? states.to)
-  const from = Math.min(states.from, span?.from ?? states.from)
+  const from = span && startsWithSpan ? span.from : Math.min(states.from, span?.from ?? states.from)
   const to = Math.max(end, span?.to ?? end, from + MIN_SPAN_MS)
   const clock = (time: number): string => wallClock(time, zone).replace(/(:00)?\.\d+$/, '')
 

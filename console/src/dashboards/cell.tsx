@@ -35,7 +35,9 @@ export const placeStyle = ({ x, y, width, height }: Place): CSSProperties => ({
 })
 
 export const requestsOf = (cell: CellModel, variables: Variables): Outcome<QueryRequest>[] =>
-  queriesOf(cell).map((query) => variables.request({ ...query, reduction: reductionOf(cell) }))
+  queriesOf(cell).map((query) =>
+    variables.request({ ...query, reduction: reductionOf(cell), showsStates: cell.kind === 'Mosaic' }),
+  )
 
 function useIsNear(element: { current: HTMLElement | null }): boolean {
   const [isNear, setNear] = useState(false)

@@ -8,7 +8,7 @@ import { DeleteHint } from '../correction/delete-hint'
 import { ReadingPicker } from '../correction/picker'
 import { AddToDashboardButton } from '../dashboards/add-dialog'
 import { moment } from '../format'
-import { rangeBounds, rangeText, runningSince, usesVariable } from '../influxql/range'
+import { rangeBounds, rangeText, timeBuckets, usesVariable } from '../influxql/range'
 import { languageOf } from '../language'
 import { Results } from '../parts/results'
 import type { Progress } from '../result/run'
@@ -44,7 +44,7 @@ function timeAxis({ spec, range, startedAt }: Execution, session: QuerySession):
     knownUntil: hasLimit(spec.q ?? '')
       ? undefined
       : Math.min(rangeBounds(range, startedAt)?.to ?? startedAt, startedAt),
-    runningSince: runningSince(spec.q ?? '', range, languageOf(spec), startedAt),
+    buckets: timeBuckets(spec.q ?? '', range, languageOf(spec), startedAt),
     onRange: (from, to): void => void session.zoomIn(rangeText({ from, to })),
     onReset: (): void => void session.zoomOut(),
   }

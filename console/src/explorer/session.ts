@@ -9,7 +9,9 @@ import { type Range, rangeOf, usesRange, withRange } from '../influxql/range'
 import { hasPassword } from '../influxql/statements'
 import { languageOf } from '../language'
 import { askToRun } from '../parts/change'
+import { withResultDays } from '../result/days'
 import { Run } from '../result/run'
+import type { Table } from '../result/table'
 import { link, setRoute } from '../route'
 import { needsConfirmation } from '../server/query'
 import { credentials } from '../server/session'
@@ -25,7 +27,7 @@ export interface Execution {
   /** What the editor held. It differs from the query's text for Explain. */
   editorText: string
   run: Run
-  /** What the variables stand for. For all time in Flux, the run replaces it when it has looked up the points. */
+  /** What the variables stand for. The run replaces it when it has found the points of all time in Flux, or the result's days. */
   range: Range
   /** When it started, in milliseconds since 1970. */
   startedAt: number
@@ -285,9 +287,17 @@ function prepare(spec: QuerySpec, editorText: string): Execution {
     return withRange(text, execution.range, language)
   }
   const needsFitting = language === 'flux' && spec.range === 'all' && usesRange(text, language)
+  const reviseText = (tables: Table[]): string | undefined => {
+    const judged = withResultDays(text, language, execution.range, tables, Date.now())
+    execution.range = judged.range
+    return judged.isCut ? withRange(text, judged.range, language) : undefined
+  }
 
   const target = { database: spec.db, policy: spec.rp, language }
-  const run = new Run(withRange(text, range, language), target, false, needsFitting ? fitToPoints : undefined)
+  const run = new Run(withRange(text, range, language), target, false, {
+    lookUpText: needsFitting ? fitToPoints : undefined,
+    reviseText,
+  })
   const execution: Execution = { spec, editorText, run, range, startedAt: Date.now() }
   return execution
 }

@@ -1,12 +1,27 @@
-import { windowPeriodMs } from '../flux/window-period'
+import { durationMs, windowPeriodMs } from '../flux/window-period'
 import type { Language } from '../language'
-import { isPeriod, type Period, periodBounds, periodStart } from '../time/calendar'
-import { divisionsOf } from '../time/grouping'
-import { zone, zoneName } from '../time/zone'
-import { type Token, tokens } from './tokens'
+import { type Division, isPeriod, type Period, periodBounds, periodStart } from '../time/calendar'
+import { hasWholeDays, namedDivisions } from '../time/grouping'
+import { DAY_MS, zone, zoneName } from '../time/zone'
+import { isSignificant, type Token, tokens } from './tokens'
 
 /** The times that `$time` stands for: a duration until now, a period of the calendar, or two times in milliseconds since 1970. */
-export type Range = PlainRange | CalendarRange
+export type Range = (PlainRange | CalendarRange) & {
+  /** The days, weeks or months that the result of each statement has shown. */
+  resultDivisions?: (Division | undefined)[]
+}
+
+/** The time buckets that the rows of a query stand for. */
+export interface TimeBuckets {
+  /** Their usual length. A change of the clocks, or a short month, makes some of them differ. */
+  lengthMs: number
+  /** Whether a row has the time of its bucket's end, and not that of its start. */
+  isTimedByEnd: boolean
+  /** If they are days, weeks or months: the earliest time that a row of the range's last one can have. */
+  lastSince?: number
+  /** The same time, if that last one is still running. */
+  runningSince?: number
+}
 
 interface CalendarRange {
   period: Period
@@ -29,6 +44,7 @@ const STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 10
 const BUCKETS = 300
 /** The earliest time there is. It makes a statement over all times say so. */
 const BEGINNING = '-9223372036854775806'
+const MONTH_MS = 31 * DAY_MS
 
 const plain = (range: Range, now: number): PlainRange =>
   'period' in range ? periodBounds(range.period, range.timeZone, now) : range
@@ -84,8 +100,17 @@ function sqlConditionOf(range: PlainRange, start: number | undefined): string {
   return seconds === undefined ? 'true' : `(time >= now() - INTERVAL ${seconds} SECOND AND time <= now64(9))`
 }
 
-/** What Flux's variables stand for. As in Grafana, the start is a time, so that a script can compute with it. */
-function fluxValuesOf(script: string, range: PlainRange, start: number | undefined): Record<string, string> {
+/** By default, Flux gives a window the time of its end. The builder's scripts choose the start, as the other languages do. */
+const isTimedByStart = (script: string): boolean => /timeSrc\s*:\s*"_start"/.test(script)
+
+/** What the variable for the interval stands for. The builder's sums must not change with their language. */
+function intervalFor(text: string, range: Range, language: Language, now: number): string {
+  if (language !== 'flux' || isTimedByStart(text)) return intervalOf(range)
+  return durationText(windowPeriodMs(text, rangeBounds(range, now) ?? ALL_TIMES, now))
+}
+
+/** What Flux's variables for the range stand for. As in Grafana, the start is a time, so that a script can compute with it. */
+function fluxValuesOf(range: PlainRange, start: number | undefined): Record<string, string> {
   const time = (ms: number): string => new Date(Math.max(ms, -TIME_LIMIT_MS)).toISOString()
   const now = Date.now()
   const bounds = rangeBounds(range, now)
@@ -93,7 +118,6 @@ function fluxValuesOf(script: string, range: PlainRange, start: number | undefin
     'v.timeRangeStart': time(Math.floor(start ?? bounds?.from ?? -TIME_LIMIT_MS)),
     'v.timeRangeStop':
       start !== undefined || (bounds && 'last' in range) ? 'now()' : time(Math.ceil(bounds?.to ?? TIME_LIMIT_MS)),
-    'v.windowPeriod': durationText(windowPeriodMs(script, bounds ?? ALL_TIMES, now)),
   }
 }
 
@@ -116,12 +140,12 @@ export const usesVariable = (text: string, variable: '$time' | '$interval', lang
 export const usesRange = (text: string, language?: Language) =>
   tokens(text, language).some((token) => VARIABLES.has(token.text))
 
-/** All tokens of a text, statement by statement. */
-function statementTokens(text: string, language: Language): Token[][] {
+/** All tokens of a text, statement by statement. An empty statement, which has no result, joins the next one. */
+export function statementTokens(text: string, language: Language): Token[][] {
   const found: Token[][] = [[]]
   for (const token of tokens(text, language)) {
     found.at(-1)?.push(token)
-    if (token.text === ';') found.push([])
+    if (token.text === ';' && found.at(-1)?.slice(0, -1).some(isSignificant)) found.push([])
   }
   return found
 }
@@ -132,49 +156,79 @@ export function startUntilNow(range: Range, now: number): number | undefined {
   return bounds && bounds.to > now ? bounds.from : undefined
 }
 
+/** The time buckets that a statement names, or else those that its result has shown. */
+function divisionsOf(
+  statement: Token[],
+  index: number,
+  range: Range,
+  language: Language,
+  interval: string,
+): Division[] {
+  const named = namedDivisions(statement, language, interval)
+  const shown = range.resultDivisions?.[index]
+  return named.length === 0 && shown ? [shown] : named
+}
+
 /** A period of the calendar follows the zone of a statement's days, which it would otherwise cut. */
-function inZoneOf(statement: Token[], range: Range, language: Language): Range {
-  if (!('period' in range)) return range
+const inZoneOf = ([days]: Division[], range: Range): Range =>
+  days && 'period' in range ? { ...range, timeZone: days.timeZone } : range
 
-  const [division] = divisionsOf(statement, language, intervalOf(range))
-  return division ? { ...range, timeZone: division.timeZone } : range
+/** The times to read, so that the first and the last of a statement's days are whole. With a `start`, they end now. */
+function wholeTimes(days: Division[], wanted: Range, now: number): { times: PlainRange; start?: number } {
+  const range = inZoneOf(days, wanted)
+  const bounds = rangeBounds(range, now)
+  const start = startUntilNow(range, now)
+  if (days.length === 0 || !bounds || bounds.from < -TIME_LIMIT_MS) return { times: plain(range, now), start }
+
+  const from = Math.max(Math.min(...days.map((division) => periodStart(bounds.from, division))), -TIME_LIMIT_MS)
+  const to = Math.min(Math.max(...days.map((division) => periodStart(bounds.to - 1, division, 1))), TIME_LIMIT_MS)
+  return { times: { from, to }, start: 'last' in range || start !== undefined ? from : undefined }
 }
 
-/** Where a range until now must begin so that the statement's first day, week or month is whole, if it has those. */
-function wholeStart(statement: Token[], range: Range, language: Language, now: number): number | undefined {
-  const from = 'last' in range ? rangeBounds(range, now)?.from : undefined
-  if (from === undefined || from < -TIME_LIMIT_MS) return undefined
+const nominalMs = ({ length }: Division): number => ('ms' in length ? length.ms : length.months * MONTH_MS)
 
-  const starts = divisionsOf(statement, language, intervalOf(range)).map((division) => periodStart(from, division))
-  return starts.length > 0 ? Math.max(Math.min(...starts), -TIME_LIMIT_MS) : undefined
-}
+/** The time buckets of a text; `undefined` if it has none, or if their length is unknown. */
+export function timeBuckets(text: string, range: Range, language: Language, now: number): TimeBuckets | undefined {
+  const interval = intervalFor(text, range, language, now)
+  const isTimedByEnd = language === 'flux' && !isTimedByStart(text)
+  const all = statementTokens(text, language).flatMap((statement, index) =>
+    divisionsOf(statement, index, range, language, interval),
+  )
 
-/** The start of the day, week or month that is still running, if the text groups by those and the range reaches it. */
-export function runningSince(text: string, range: Range, language: Language, now: number): number | undefined {
-  if ((rangeBounds(range, now)?.to ?? now) < now) return undefined
+  const days = all.filter(hasWholeDays)
+  if (days.length === 0) {
+    const hasInterval = language === 'sql' && usesVariable(text, '$interval', language)
+    const lengths = hasInterval ? [durationMs(interval)] : all.map(nominalMs)
+    return lengths.length > 0 ? { lengthMs: Math.min(...lengths), isTimedByEnd } : undefined
+  }
 
-  const divisions = divisionsOf(tokens(text, language), language, intervalOf(range))
-  if (divisions.length === 0) return undefined
-
-  // By default, Flux gives a window the time of its end, so the point at the very start belongs to the period before.
-  const isTimedByEnd = language === 'flux' && !/timeSrc\s*:\s*"_start"/.test(text)
-  return Math.min(...divisions.map((division) => periodStart(now, division))) + Number(isTimedByEnd)
+  const end = rangeBounds(inZoneOf(days, range), now)?.to ?? Number.POSITIVE_INFINITY
+  const startAround = (time: number): number => Math.min(...days.map((division) => periodStart(time, division)))
+  const lastStart = startAround('last' in range ? now : Math.min(end - 1, now))
+  // If rows have the time of their end, the row at the very start belongs to the time bucket before.
+  const lastSince = lastStart + Number(isTimedByEnd)
+  return {
+    lengthMs: Math.min(...days.map(nominalMs)),
+    isTimedByEnd,
+    lastSince,
+    runningSince: lastStart === startAround(now) ? lastSince : undefined,
+  }
 }
 
 /** The texts of the tokens, with the range in place of `$time` and `$interval`. */
 export function tokensWithRange(text: string, range: Range, language: Language = 'influxql'): string[] {
   const now = Date.now()
-  const interval = intervalOf(range)
+  const interval = intervalFor(text, range, language, now)
   const valuesFrom = (times: PlainRange, start: number | undefined): Record<string, string> => {
-    if (language === 'flux') return fluxValuesOf(text, times, start)
+    if (language === 'flux') return { ...fluxValuesOf(times, start), 'v.windowPeriod': interval }
     if (language === 'sql') return { $time: sqlConditionOf(times, start), $interval: sqlInterval(interval) }
     return { $time: conditionOf(times, start), $interval: interval }
   }
 
-  return statementTokens(text, language).flatMap((statement) => {
-    const ownRange = inZoneOf(statement, range, language)
-    const start = startUntilNow(ownRange, now) ?? wholeStart(statement, range, language, now)
-    const values = valuesFrom(plain(ownRange, now), start)
+  return statementTokens(text, language).flatMap((statement, index) => {
+    const days = divisionsOf(statement, index, range, language, interval).filter(hasWholeDays)
+    const { times, start } = wholeTimes(days, range, now)
+    const values = valuesFrom(times, start)
     return statement.map(
       (token) =>
         (token.kind === 'variable' && (values[token.text] ?? values[VARIABLES.get(token.text) ?? ''])) || token.text,

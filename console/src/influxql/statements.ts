@@ -24,6 +24,9 @@ function hasSequence(statement: Token[], sequence: string[]): boolean {
   return texts.some((_, start) => sequence.every((text, offset) => texts[start + offset] === text))
 }
 
+/** Whether a statement or one of its subqueries has `GROUP BY time(…)`. */
+export const groupsByTime = (statement: Token[]): boolean => hasSequence(statement.filter(isSignificant), ['time', '('])
+
 /** Whether a statement has `fill(hold, …)`. */
 export const holdsValues = (statement: Token[]): boolean => hasSequence(statement, ['fill', '(', 'hold'])
 

@@ -34,6 +34,14 @@ export interface Progress {
   error?: Error
 }
 
+/** How the text that a run sends depends on the node's data. */
+export interface Adjustments {
+  /** Gives the text to send. */
+  lookUpText?(signal: AbortSignal): Promise<string>
+  /** Gives the text to run instead, if the first results show a need for that. */
+  reviseText?(tables: Table[]): string | undefined
+}
+
 /** One run of a text, which shows what it has while it goes on. */
 export class Run {
   readonly progress: Shared<Progress>
@@ -45,12 +53,11 @@ export class Run {
   private isCut = false
   private isReduced = false
 
-  /** `lookUpText` gives the text that is sent, if that depends on the node's data. */
   constructor(
     public text: string,
     readonly target: Target,
     readonly isConfirmed: boolean,
-    private readonly lookUpText?: (signal: AbortSignal) => Promise<string>,
+    private readonly adjustments: Adjustments = {},
   ) {
     this.progress = new Shared(this.now('running'))
   }
@@ -61,9 +68,16 @@ export class Run {
 
   /** Without a reducer, the run ends at the limit on rows. */
   async go(reducer?: Reducer) {
+    const { lookUpText, reviseText } = this.adjustments
     try {
-      if (this.lookUpText) this.text = await this.lookUpText(this.leaving.signal)
+      if (lookUpText) this.text = await lookUpText(this.leaving.signal)
       await this.read(reducer)
+
+      const revised = reviseText?.(this.results.map(({ table }) => table))
+      if (revised !== undefined) {
+        this.restart(revised)
+        await this.read(reducer)
+      }
       if (reducer && this.isReduced && !this.isCut) this.reduce(reducer, 0)
       this.progress.value = this.now('done')
     } catch (error) {
@@ -73,6 +87,15 @@ export class Run {
         error: isStopped ? undefined : (error as Error),
       }
     }
+  }
+
+  private restart(text: string): void {
+    this.text = text
+    this.results.length = 0
+    this.rows = 0
+    this.rowsMax = ROWS_MAX
+    this.isCut = false
+    this.isReduced = false
   }
 
   private async read(reducer?: Reducer) {

@@ -79,7 +79,8 @@ export function statesOf(tables: Table[]): States | undefined {
   for (const [index, table] of tables.entries()) {
     for (const series of table.series()) {
       for (const { names, time, value } of pointsOf(series, table)) {
-        const key = JSON.stringify([index, names])
+        // A tag may be a column in some rows of a series, and a group in others.
+        const key = JSON.stringify([index, names.filter(Boolean)])
         const row = found.get(key) ?? { names, points: [] }
         row.points.push({ time, value })
         found.set(key, row)

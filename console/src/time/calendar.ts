@@ -9,7 +9,7 @@ export interface Division {
 }
 
 /** 1970 began on a Thursday. */
-export const MONDAY_OFFSET_MS = 4 * DAY_MS
+const MONDAY_OFFSET_MS = 4 * DAY_MS
 
 const formats = new Map<string, Intl.DateTimeFormat>()
 
@@ -32,14 +32,14 @@ export function isKnownZone(timeZone: string): boolean {
 }
 
 /** What the zone's clocks show, to the second, as the time at which a clock in UTC shows the same. */
-function clockAt(time: number, timeZone: string): number {
+export function clockAt(time: number, timeZone: string): number {
   const parts = formatOf(timeZone).formatToParts(time)
   const part = (type: string): number => Number(parts.find((part) => part.type === type)?.value)
   return Date.UTC(part('year'), part('month') - 1, part('day'), part('hour'), part('minute'), part('second'))
 }
 
 /** The first time at which the zone's clocks have reached `clock`. Some zones skip or repeat midnight. */
-function timeAt(clock: number, timeZone: string): number {
+export function timeAt(clock: number, timeZone: string): number {
   const candidates = [clock - DAY_MS, clock + DAY_MS].map((near) => clock - (clockAt(near, timeZone) - near))
   return Math.min(...candidates.filter((time) => clockAt(time, timeZone) >= clock))
 }

@@ -1,6 +1,6 @@
 /** What a dashboard asks of the node, and what it gets. */
 import type { Bounds } from '../../flux/window-period'
-import { type Range, usesRange } from '../../influxql/range'
+import { type Range, type TimeBuckets, usesRange } from '../../influxql/range'
 import type { Result } from '../../result/run'
 import type { CellQuery } from '../document'
 import type { Reduction } from './reduction'
@@ -13,6 +13,8 @@ export interface QueryRequest extends CellQuery {
   values: [string, string][]
   /** Missing if every row counts. */
   reduction?: Reduction
+  /** Whether each value lasts until the next point, so that the last one before the range counts too. */
+  showsStates?: boolean
 }
 
 export interface Answer {
@@ -25,8 +27,10 @@ export interface Answer {
   receivedAt?: number
   /** The dashboard's range when the query ran, if the query reads that range. */
   span?: Bounds
-  /** The start of the day, week or month that was still running then. */
-  runningSince?: number
+  /** Missing for a template's script, whose rows are drawn as InfluxDB draws them. */
+  buckets?: TimeBuckets
+  /** Whether the results also have the last point before the range of each series. */
+  hasEarlierPoints?: boolean
   error?: Error
   /** Why the node could not replace this answer with a newer one. */
   refreshError?: Error

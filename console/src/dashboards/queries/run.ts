@@ -1,8 +1,11 @@
 /** Runs one query of a dashboard. Nothing here is confirmed, so the node refuses every change. */
 import { allTimeRange } from '../../explorer/all-time'
 import { assignsV } from '../../flux/syntax'
-import { type Range, rangeBounds, runningSince, usesVariable, withRange } from '../../influxql/range'
-import { Run } from '../../result/run'
+import { lastPointsStatement } from '../../influxql/last-points'
+import { ALL_TIMES, type Range, rangeBounds, timeBuckets, usesVariable, withRange } from '../../influxql/range'
+import { withResultDays } from '../../result/days'
+import { type Adjustments, type Progress, Run } from '../../result/run'
+import type { Table } from '../../result/table'
 import { isFlux } from '../document'
 import { externOf } from './extern'
 import { withSqlPlaceholders } from './parameters'
@@ -22,41 +25,67 @@ async function effectiveRange(request: QueryRequest, signal: AbortSignal): Promi
   return isAllTime && isFlux(request) ? allTimeRange(withLiterals(query, new Map(values)), signal) : range
 }
 
-function prepare(request: QueryRequest, range: Range): Run {
-  const { query, language, database, retentionPolicy, values } = request
+function sentText({ query, language }: QueryRequest, range: Range): string {
   const text = language ? withRange(query, range, language) : query
-  const target = { database, policy: retentionPolicy, language, values }
-  if (language === 'influxql') return new Run(text, target, false)
-  if (language === 'sql') return new Run(withSqlPlaceholders(text), target, false)
+  return language === 'sql' ? withSqlPlaceholders(text) : text
+}
+
+function prepare(request: QueryRequest, range: Range, adjustments?: Adjustments): Run {
+  const { query, language, database, retentionPolicy, values } = request
+  const text = sentText(request, range)
+  if (!isFlux(request))
+    return new Run(text, { database, policy: retentionPolicy, language, values }, false, adjustments)
 
   const extern = assignsV(query) ? undefined : externOf(query, values, range, Date.now())
   return new Run(text, { language: 'flux', extern }, false)
 }
 
+async function complete(run: Run, { reduction }: QueryRequest, signal: AbortSignal): Promise<Progress> {
+  signal.throwIfAborted()
+  signal.addEventListener('abort', () => run.stop())
+  await run.go(reduction && reducerFor(reduction))
+
+  const progress = run.progress.value
+  const refusal = progress.results.find((result) => result.error)?.error
+  return refusal === undefined ? progress : { ...progress, error: new Error(refusal) }
+}
+
+/** Adds the state that each series had when the range began. */
+async function withEarlierPoints(answer: Answer, request: QueryRequest, signal: AbortSignal): Promise<Answer> {
+  const { results, span, isCut, error } = answer
+  const query = request.language === 'influxql' ? lastPointsStatement(request.query) : undefined
+  // The rows that were not read lie between the range's start and those that were.
+  if (!query || !span || isCut || error) return answer
+
+  const before = { from: ALL_TIMES.from, to: span.from }
+  const earlier = await complete(prepare({ ...request, query }, before), request, signal)
+  for (const { measurement, tags, places, rows } of earlier.results[0]?.table.series() ?? []) {
+    results[0]?.table.add({ name: measurement, tags, columns: [...places.keys()], values: rows })
+  }
+  return { ...answer, hasEarlierPoints: true, error: earlier.error }
+}
+
 /** A failure is an answer too. */
 export async function runQuery(request: QueryRequest, signal: AbortSignal): Promise<Answer> {
+  const { query, language } = request
   try {
-    const range = await effectiveRange(request, signal)
-    signal.throwIfAborted()
-
-    const readsRange = usesVariable(request.query, '$time', request.language ?? 'flux')
-    const span = readsRange ? rangeBounds(range, Date.now()) : undefined
-    const run = prepare(request, range)
-    signal.addEventListener('abort', () => run.stop())
-    await run.go(request.reduction && reducerFor(request.reduction))
-
-    const { results, isCut, isReduced, error } = run.progress.value
-    const refusal = results.find((result) => result.error)?.error
-    const receivedAt = Date.now()
-    return {
-      results,
-      isCut,
-      isReduced,
-      receivedAt,
-      span,
-      runningSince: request.language && span && runningSince(request.query, range, request.language, receivedAt),
-      error: refusal === undefined ? error : new Error(refusal),
+    let range = await effectiveRange(request, signal)
+    const span = usesVariable(query, '$time', language ?? 'flux') ? rangeBounds(range, Date.now()) : undefined
+    const reviseText = (tables: Table[]): string | undefined => {
+      const judged = withResultDays(query, language ?? 'flux', range, tables, Date.now())
+      range = judged.range
+      return judged.isCut ? sentText(request, range) : undefined
     }
+    const { results, isCut, isReduced, error } = await complete(
+      prepare(request, range, { reviseText }),
+      request,
+      signal,
+    )
+
+    const receivedAt = Date.now()
+    const buckets = language && timeBuckets(query, range, language, receivedAt)
+    const answer = { results, isCut, isReduced, receivedAt, span, buckets, error }
+    return request.showsStates ? await withEarlierPoints(answer, request, signal) : answer
   } catch (error) {
     return { results: [], isCut: false, error: error as Error }
   }

@@ -106,7 +106,7 @@ function adjust(options: uPlot.Options, cell: CellModel, includesZero: boolean, 
   const filters = { pub: (type: string, plot: uPlot) => type === 'mousemove' && !plot.select.width, sub: isNear }
   options.cursor = { ...options.cursor, y: false, sync: { key: 'dashboard', filters } }
   // The pointer moves the cursor of every chart. With a dot on each of many lines, the page would lag behind.
-  if (options.series.length > FEW_LINES + 1) options.cursor.points = { one: true }
+  if (options.series.length > FEW_LINES + 1) options.cursor.points = { ...options.cursor.points, one: true }
   options.legend = { live: false }
 }
 
@@ -148,7 +148,7 @@ export function CellChart(props: Props): JSX.Element {
       lines: isStacked ? [...lines.lines].reverse() : lines.lines,
       height: plotHeight(),
       span,
-      runningSince: latest.current.runningSince,
+      buckets: latest.current.buckets,
       zone,
       isDark,
       hiddenLines,

@@ -1,4 +1,5 @@
 /** Finds the values that the lines of a chart have at the time under the pointer. */
+import { type BarSpan, barAt } from '../../chart/bar-paths'
 import type { Segment } from '../../chart/layout'
 import type { Value } from '../../result/lines'
 
@@ -6,6 +7,8 @@ export interface ReadLine {
   values: Value[]
   /** Its unbroken parts. A line that is switched off has none. */
   parts: Segment[]
+  /** Whether it is drawn as bars. */
+  hasBars?: boolean
 }
 
 export interface Readings {
@@ -42,7 +45,7 @@ function pointFor(
   return isStepped || isBeforeNearer ? before : after
 }
 
-export function readingsAt(
+function lineReadingsAt(
   times: Float64Array,
   lines: ReadLine[],
   pointerTime: number,
@@ -64,4 +67,30 @@ export function readingsAt(
     return point === undefined ? [] : [{ line: index, point, isExact: isStepped || point === anchor }]
   })
   return { time, points }
+}
+
+/** A bar has its value for all of its time. The lines beside it count only if they have a point within that time. */
+export function readingsAt(
+  times: Float64Array,
+  lines: ReadLine[],
+  pointerTime: number,
+  isStepped: boolean,
+  bars: BarSpan[] = [],
+): Readings | undefined {
+  const withoutBars = lines.map((line) => (line.hasBars ? { ...line, parts: [] } : line))
+  const ofLines = lineReadingsAt(times, withoutBars, pointerTime, isStepped)
+  const bar = barAt(bars, pointerTime)
+  if (!bar) return ofLines
+
+  const ofBars = lines.flatMap(({ hasBars, values, parts }, line) =>
+    hasBars && parts.length > 0 && typeof values[bar.point] === 'number'
+      ? [{ line, point: bar.point, isExact: true }]
+      : [],
+  )
+  if (ofBars.length === 0) return ofLines
+
+  const isBeside = ofLines && bar.from <= ofLines.time && ofLines.time <= bar.to
+  return isBeside
+    ? { time: ofLines.time, points: [...ofBars, ...ofLines.points] }
+    : { time: times[bar.point] ?? 0, points: ofBars }
 }

@@ -2,6 +2,7 @@
 import { createPortal, type JSX } from 'preact'
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import type uPlot from 'uplot'
+import { barSpans } from '../../chart/bar-paths'
 import { legendValue } from '../../chart/labels'
 import { lineColour, lineParts, type PlotSettings, rankOf } from '../../chart/plot'
 import { counted, px } from '../../format'
@@ -68,6 +69,7 @@ function Values({ drawn: { plot, settings }, pointer }: { drawn: DrawnPlot; poin
   const { times, lines, hiddenLines, isStepped = false, isDark, zone, valueText = legendValue } = settings
   const element = useRef<HTMLDivElement>(null)
   const parts = useMemo(() => lines.map(({ values }) => lineParts(settings, values)), [settings])
+  const bars = useMemo(() => (settings.hasBars ? barSpans(settings) : []), [settings])
   useLayoutEffect(() => {
     if (element.current) place(element.current, pointer)
   })
@@ -75,12 +77,13 @@ function Values({ drawn: { plot, settings }, pointer }: { drawn: DrawnPlot; poin
   const area = plot.over.getBoundingClientRect()
   const isInside =
     area.left <= pointer.x && pointer.x <= area.right && area.top <= pointer.y && pointer.y <= area.bottom
-  const shown = lines.map(({ label, values }, line) => ({
+  const shown = lines.map(({ label, values, isOnRightAxis }, line) => ({
     values,
+    hasBars: settings.hasBars && !isOnRightAxis,
     parts: hiddenLines.has(label) ? [] : (parts[line] ?? []),
   }))
   const readings =
-    isInside && readingsAt(times, shown, Math.round(plot.posToVal(pointer.x - area.left, 'x')), isStepped)
+    isInside && readingsAt(times, shown, Math.round(plot.posToVal(pointer.x - area.left, 'x')), isStepped, bars)
   if (!readings) return null
 
   // The plot's own data has the heights of a stack.

@@ -6,6 +6,7 @@ import { isDrawable } from '../../chart/layout'
 import { hasUnfinishedPoint, type TimeAxis, UNFINISHED_REMARK } from '../../chart/plot'
 import { StateChart } from '../../chart/state-chart'
 import { count, counted } from '../../format'
+import type { TimeBuckets } from '../../influxql/range'
 import { barsOf } from '../../result/bars'
 import { isNumber } from '../../result/lines'
 import { type Result, ROWS_MAX } from '../../result/run'
@@ -111,6 +112,7 @@ function States(props: DataProps): JSX.Element {
   const { cell, answers, tables, isCut } = props
   const states = useMemo(() => statesOf(tables), [tables])
   const { span, receivedAt = 0 } = answers.find((answer) => answer.span) ?? {}
+  const hasEarlierPoints = answers.some((answer) => answer.hasEarlierPoints)
   const hasAllRows = !isCut && !cell.queries.some(({ source }) => hasLimit(source.query))
 
   if (!states) {
@@ -129,6 +131,7 @@ function States(props: DataProps): JSX.Element {
         <StateChart
           states={states}
           span={span}
+          startsWithSpan={hasEarlierPoints}
           knownUntil={span && hasAllRows ? Math.min(span.to, receivedAt) : undefined}
         />
       </div>
@@ -137,12 +140,22 @@ function States(props: DataProps): JSX.Element {
   )
 }
 
+/** The time buckets of the left axis give the bars their width. Any query may have a day that is still running. */
+function chartBuckets(answers: Answer[], areOnRightAxis: boolean[]): TimeBuckets | undefined {
+  const [finest] = answers
+    .flatMap(({ buckets }, index) => (buckets && !areOnRightAxis[index] ? [buckets] : []))
+    .sort((a, b) => a.lengthMs - b.lengthMs)
+  const running = answers.find(({ buckets }) => buckets?.runningSince !== undefined)?.buckets
+
+  return finest ? { ...finest, runningSince: running?.runningSince } : running
+}
+
 function Chart(props: DataProps): JSX.Element {
   const { cell, answers, results, tables, isCut, isReduced, isNear, onRange, onReset } = props
   const span = answers.find((answer) => answer.span)?.span
-  const runningSince = answers.find((answer) => answer.runningSince !== undefined)?.runningSince
 
   const sides = activeQueries(cell).map(({ isOnRightAxis }) => isOnRightAxis)
+  const buckets = chartBuckets(answers, sides)
   const { found, drawable, bars } = useMemo(() => {
     const found = cellLines(
       results,
@@ -168,7 +181,7 @@ function Chart(props: DataProps): JSX.Element {
         lines={drawable}
         cell={cell}
         span={span}
-        runningSince={runningSince}
+        buckets={buckets}
         isNear={isNear}
         onRange={onRange}
         onReset={onReset}
@@ -177,7 +190,7 @@ function Chart(props: DataProps): JSX.Element {
       <Remark
         texts={[
           isCut && CUT_REMARK,
-          hasUnfinishedPoint({ times: drawable.times, runningSince }) && UNFINISHED_REMARK,
+          hasUnfinishedPoint({ times: drawable.times, buckets }) && UNFINISHED_REMARK,
           isReduced && cell.isStacked && 'The stack has too many points, so it may lack short peaks.',
           found.isCut && `Only the first ${counted(found.lines.length, 'line')} are drawn.`,
           undrawnCount > 0 && `The chart omits ${counted(undrawnCount, 'line')} with values too large or too small.`,
