@@ -1,5 +1,6 @@
 import { deepEqual, equal } from 'node:assert/strict'
 import { test } from 'node:test'
+import { barSpans } from '../src/chart/bar-paths'
 import { segments, stacked } from '../src/chart/layout'
 import type { DashboardCell } from '../src/dashboards/document'
 import { queriesOf, readCell } from '../src/dashboards/model'
@@ -7,7 +8,7 @@ import { axisOptions, legendText, tickLabels } from '../src/dashboards/views/axi
 import { cellLines, lineOptionsOf } from '../src/dashboards/views/cell-lines'
 import { cellTable } from '../src/dashboards/views/cell-table'
 import { newestSeriesRemark, newestValue } from '../src/dashboards/views/newest-value'
-import { reachedThreshold, thresholdsOf, valueText } from '../src/dashboards/views/numbers'
+import { reachedThreshold, readable, thresholdsOf, valueText } from '../src/dashboards/views/numbers'
 import { readingsAt } from '../src/dashboards/views/readings'
 import type { Result } from '../src/result/run'
 import { Table } from '../src/result/table'
@@ -254,4 +255,52 @@ test('a single value names its series if there are several', () => {
 
   equal(newestSeriesRemark([tableOf(meter('house', 1))]), false)
   equal(newestSeriesRemark([tableOf(meter('house', 1), meter('dryer', 2))]), 'dryer, one of 2 series')
+})
+
+test('the lines of a cell are named without units and plain columns, unless only those tell them apart', () => {
+  const labelsOf = (...lines: [measurement: string, sensor: string, column: string, label?: string][]) => {
+    const results = lines.map(([name, entity_id, column, label]) => {
+      const table = new Table('influxql')
+      table.add({ name, tags: { entity_id }, columns: ['time', column], values: [[at(1), 1]] })
+      return { table, messages: [], label }
+    })
+    return cellLines(results, { isFromQueryPage: true, xCol: '', yCol: '' })?.lines.map(({ label }) => label)
+  }
+
+  deepEqual(labelsOf(['kWh', 'meter', 'increase_value'], ['°C', 'hall', 'mean_value']), ['meter', 'hall'])
+  deepEqual(labelsOf(['kWh', 'plug', 'increase_value'], ['W', 'plug', 'mean_value']), ['kWh', 'W'])
+  deepEqual(labelsOf(['W', 'plug', 'min_value'], ['W', 'plug', 'max_value']), ['min_value', 'max_value'])
+  deepEqual(labelsOf(['cpu', 'a', 'load'], ['mem', 'b', 'used']), ['cpu, a, load', 'mem, b, used'])
+  deepEqual(labelsOf(['W', 'a', 'v', 'In'], ['W', 'b', 'v', 'In'], ['W', 'c', 'v', 'Out']), ['In, a', 'In, b', 'Out'])
+})
+
+test('a computed number is rounded, and a written one keeps its digits', () => {
+  deepEqual([0.31900000000007367, 61 / 3, 5000 / 3, 1 / 3e6, 52.520008, 2 ** 53].map(readable), [
+    0.319,
+    20.33,
+    1666.67,
+    3.333e-7,
+    52.520008,
+    2 ** 53,
+  ])
+})
+
+test('a bar covers its time bucket and is read there, whatever times the right axis has', () => {
+  const times = Float64Array.of(0, 6, 18, 24, 30, 72)
+  const lines = [
+    { values: [1, undefined, undefined, 2, undefined, 3], hasBars: true },
+    { values: [5, 6, 7, 8, 9, undefined], isOnRightAxis: true },
+  ].map((line) => ({ ...line, label: '', quantity: '', parts: segments(times, line.values, true) }))
+  const spansFor = (isTimedByEnd: boolean) => barSpans({ times, lines, buckets: { lengthMs: 24, isTimedByEnd } })
+  const read = (time: number) =>
+    readingsAt(times, lines, time, false, spansFor(false))?.points.map(({ line, point }) => lines[line]?.values[point])
+
+  deepEqual(
+    [false, true].map((isTimedByEnd) => spansFor(isTimedByEnd).map(({ from, to }) => `${from} to ${to}`)),
+    [
+      ['0 to 24', '24 to 48', '72 to 96'],
+      ['-24 to 0', '0 to 24', '48 to 72'],
+    ],
+  )
+  deepEqual([read(19), read(90)], [[1, 7], [3]])
 })

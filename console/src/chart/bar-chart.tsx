@@ -3,20 +3,31 @@ import { count, counted } from '../format'
 import { type Bars, barExtent } from '../result/bars'
 import { legendValue } from './labels'
 
-function Bar({ value, all }: { value: number | undefined; all: number[] }): JSX.Element {
+type ValueText = (value: number) => string
+
+function Bar({
+  value,
+  all,
+  valueText,
+}: {
+  value: number | undefined
+  all: number[]
+  valueText: ValueText
+}): JSX.Element {
   const extent = value === undefined ? undefined : barExtent(value, all)
   return (
     <>
       <span class="track">
         {extent && <span style={{ marginLeft: `${extent.start}%`, width: `${extent.length}%` }} />}
       </span>
-      <span class="value">{value !== undefined && legendValue(value)}</span>
+      <span class="value">{value !== undefined && valueText(value)}</span>
     </>
   )
 }
 
 /** A ranking. Each column of numbers has an axis of its own, because they rarely have the same unit. */
-export function BarChart({ bars: { names, rows, total } }: { bars: Bars }): JSX.Element {
+export function BarChart({ bars, valueText = legendValue }: { bars: Bars; valueText?: ValueText }): JSX.Element {
+  const { names, rows, total } = bars
   const columns = names.map((name, index) => ({ name, all: rows.flatMap(({ values }) => values[index] ?? []) }))
   return (
     <>
@@ -33,7 +44,7 @@ export function BarChart({ bars: { names, rows, total } }: { bars: Bars }): JSX.
                 <span class="label" title={label}>
                   {label}
                 </span>
-                <Bar value={values[index]} all={all} />
+                <Bar value={values[index]} all={all} valueText={valueText} />
               </div>
             ))}
           </div>

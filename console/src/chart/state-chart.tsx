@@ -111,20 +111,24 @@ export function StateChart({ states, span, startsWithSpan, knownUntil }: Props):
     () =>
       states.rows.map((row) => (
         <div key={row} class="state-row">
-          {row.label && <small>{row.label}</small>}
+          <small title={row.label}>{row.label}</small>
           <Track label={row.label} bars={barsOf(row, from, to, end)} colours={colours} onPoint={setPointed} />
         </div>
       )),
     [states, colours, from, to, end],
   )
 
+  // Many rows scroll in a cell, which needs the keyboard focus.
+  const focus = { tabIndex: 0 }
   return (
     <div class="states" onPointerLeave={({ pointerType }) => pointerType !== 'touch' && setPointed(undefined)}>
-      {rows}
-      <p class="state-ends">
-        <span>{clock(from)}</span>
-        <span>{clock(to)}</span>
-      </p>
+      <div class="state-rows" style={{ '--rows': rows.length }} {...focus}>
+        {rows}
+        <p class="state-ends">
+          <span>{clock(from)}</span>
+          <span>{clock(to)}</span>
+        </p>
+      </div>
       <p class="state-legend">
         {[...colours].map(([value, colour]) => (
           <span key={value} style={{ '--colour': colour }}>

@@ -7,6 +7,7 @@ import { isKnownZone } from '../time/calendar'
 import { zone } from '../time/zone'
 import { choose, chosenLabels, chosenRange, queryLink, useKeptGuesses, withOpening } from './address'
 import { Cell, placeStyle, requestsOf } from './cell'
+import { withKind } from './cell-editor/edits'
 import { type CellEdits, CellMenu } from './cell-menu'
 import { Controls, VariableNotices } from './controls'
 import { RenameDialog } from './dialogs'
@@ -75,7 +76,7 @@ export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: P
     onEdit?.(cells.map((cell, at) => (at === index ? { ...cell, ...options } : cell)))
   const editsOf = (index: number, cell: CellModel): CellEdits => ({
     canMove: (move) => moved(cells, index, move) !== undefined,
-    change: (options) => change(index, options),
+    changeKind: (kind) => change(index, withKind(cells[index] ?? {}, { kind })),
     openEditor: () => onOpenEditor(index),
     duplicate: () => {
       setMenu(undefined)

@@ -2,7 +2,6 @@
 import type { JSX } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import { px } from '../format'
-import type { DashboardCell } from './document'
 import { type CellModel, cellName, KINDS } from './model'
 import type { Move } from './layout'
 import { Note } from './views/note'
@@ -20,7 +19,7 @@ const SCREEN_MARGIN_PX = 8
 export interface CellEdits {
   canMove(move: Move): boolean
   move(move: Move): void
-  change(options: DashboardCell): void
+  changeKind(kind: string): void
   rename(): void
   openEditor(): void
   duplicate(): void
@@ -55,7 +54,7 @@ function KindSelect({ cell, edits }: { cell: CellModel; edits: CellEdits }): JSX
   return (
     <label class="choose">
       <span>Kind</span>
-      <select value={kind ?? undrawnKind} onChange={(event) => edits.change({ kind: event.currentTarget.value })}>
+      <select value={kind ?? undrawnKind} onChange={(event) => edits.changeKind(event.currentTarget.value)}>
         {undrawnKind !== undefined && <option value={undrawnKind}>{undrawnKind}</option>}
         {Object.entries(KINDS)
           .filter(([value]) => value !== 'Markdown')

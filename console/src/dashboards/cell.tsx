@@ -1,10 +1,12 @@
 import type { CSSProperties, JSX } from 'preact'
 import { useEffect, useErrorBoundary, useId, useRef, useState } from 'preact/hooks'
 import type { TimeAxis } from '../chart/plot'
+import { activeSelection, isNumeric } from '../explorer/selection'
 import { moment } from '../format'
+import { specOf } from './cell-editor/edits'
 import type { Grip } from './dragging'
 import type { Place } from './layout'
-import { type CellModel, cellName, queriesOf } from './model'
+import { activeQueries, type CellModel, cellName, type QueryModel } from './model'
 import { type QueryQueue, useAnswers } from './queries/queue'
 import { reductionOf } from './queries/reduction'
 import type { Answer, QueryRequest } from './queries/request'
@@ -34,9 +36,15 @@ export const placeStyle = ({ x, y, width, height }: Place): CSSProperties => ({
   '--height': height,
 })
 
+/** A chart draws texts and booleans as states too. */
+function showsStates(cell: CellModel, query: QueryModel): boolean {
+  const hasNoNumbers = activeSelection(specOf(query))?.fields.some(isNumeric) === false
+  return cell.kind === 'Mosaic' || (cell.kind === 'Xy' && hasNoNumbers)
+}
+
 export const requestsOf = (cell: CellModel, variables: Variables): Outcome<QueryRequest>[] =>
-  queriesOf(cell).map((query) =>
-    variables.request({ ...query, reduction: reductionOf(cell), showsStates: cell.kind === 'Mosaic' }),
+  activeQueries(cell).map((query) =>
+    variables.request({ ...query.source, reduction: reductionOf(cell), showsStates: showsStates(cell, query) }),
   )
 
 function useIsNear(element: { current: HTMLElement | null }): boolean {

@@ -52,6 +52,8 @@ export interface Threshold {
 export interface QueryModel {
   source: CellQuery
   isOnRightAxis: boolean
+  /** The name that the user has given its lines. */
+  label: string
   /** The builder's `Selection` as JSON, if the builder has made the query. */
   selection?: string
 }
@@ -94,6 +96,7 @@ function readQuery(query: Record<string, unknown>): QueryModel {
       retentionPolicy: asText(query.retentionPolicy) || undefined,
     },
     isOnRightAxis: query.axis === 'y2',
+    label: asText(query.label),
     selection: asText(query.selection) || undefined,
   }
 }
@@ -171,6 +174,8 @@ export const cellName = ({ kind, title }: CellModel): string =>
 export const isSingleValue = ({ kind }: CellModel): boolean => kind === 'Single_Stat' || kind === 'Gauge'
 
 export const isChart = ({ kind }: CellModel): boolean => kind === 'Xy' || kind === 'Single_Stat_Plus_Line'
+
+export const showsRanking = ({ kind, isRanking }: CellModel): boolean => kind === 'Xy' && isRanking
 
 /** The queries that a cell runs. As in InfluxDB, a single value or a gauge runs only its first. */
 export function activeQueries(cell: CellModel): QueryModel[] {

@@ -7,6 +7,7 @@ import { languageOf } from '../language'
 import { barsOf } from '../result/bars'
 import { chartOf } from '../result/lines'
 import { evidentStates } from '../result/states'
+import { withKind } from './cell-editor/edits'
 import type { CellQuery, DashboardCell } from './document'
 import type { Kind } from './model'
 
@@ -60,8 +61,8 @@ export function newCell(execution: Execution, name: string, kind: Kind): Dashboa
     ...((language !== 'flux' || selection) && { database: spec.db, retentionPolicy: spec.rp }),
   }
 
-  return {
-    kind,
+  const chart = {
+    kind: 'Xy',
     name,
     ...sizeOf(kind),
     queries: [{ ...query, selection }],
@@ -70,4 +71,5 @@ export function newCell(execution: Execution, name: string, kind: Kind): Dashboa
     geom: suggestedGeometry(query.query, language),
     ...(drawing(execution).isRanking && { ranking: true }),
   }
+  return kind === 'Xy' ? chart : withKind(chart, { kind })
 }

@@ -2,6 +2,7 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { count } from '../format'
 import { containing } from '../influxql/quote'
+import { intervalOf, type Range } from '../influxql/range'
 import { hasPassword } from '../influxql/statements'
 import type { Language } from '../language'
 import { typingRests, useLast, useLoaded } from '../loaded'
@@ -12,6 +13,7 @@ import { loadColumns, SCHEMA_POLL_MS, type Source, sourceText } from './lookup'
 import {
   canHold,
   FUNCTIONS,
+  filterCount,
   filterValues,
   filterVariables,
   HOLD_LIMITS,
@@ -19,7 +21,7 @@ import {
   type Selection,
   toggled,
   toggleField,
-  toggleFilter,
+  toggleValue,
   toggleVariable,
 } from './selection'
 
@@ -31,6 +33,12 @@ interface Props {
   onChange(selection: Selection): void
 }
 
+interface AggregationProps {
+  language: Language
+  /** It decides what the interval `auto` stands for. */
+  range: Range
+}
+
 /** A shorter list of tag values needs no search field. */
 const SEARCH_FROM = 12
 
@@ -39,8 +47,9 @@ export function Builder({
   editedText,
   changeCount,
   language,
+  range,
   ...props
-}: Props & { editedText?: string; changeCount: number; language: Language }): JSX.Element {
+}: Props & AggregationProps & { editedText?: string; changeCount: number }): JSX.Element {
   const { source, selection, onChange } = props
   const { value, error } = useLoaded(
     JSON.stringify([source, changeCount]),
@@ -58,7 +67,7 @@ export function Builder({
         </p>
       )}
       <Problem error={error} />
-      <Aggregation {...props} language={language} />
+      <Aggregation {...props} language={language} range={range} />
       <fieldset>
         <legend>Fields</legend>
         {[...fields.values()].map((field) => (
@@ -84,9 +93,10 @@ export function Builder({
   )
 }
 
-function Aggregation({ selection, onChange, language }: Props & { language: Language }): JSX.Element {
+function Aggregation({ selection, onChange, language, range }: Props & AggregationProps): JSX.Element {
   const isInfluxql = language === 'influxql'
   const functions = FUNCTIONS.filter((name) => isInfluxql || name !== 'increase')
+  const intervalLabels: Record<string, string> = { auto: `auto (${intervalOf(range)})`, range: 'whole range' }
   const chooseFunction = (name: string): void => onChange({ ...selection, function: name as Selection['function'] })
   const chooseInterval = (interval: string): void =>
     onChange({ ...selection, interval: interval as Selection['interval'], timeZone: zoneName(zone.value) })
@@ -110,7 +120,9 @@ function Aggregation({ selection, onChange, language }: Props & { language: Lang
           onChange={(event): void => chooseInterval(event.currentTarget.value)}
         >
           {INTERVALS.map((interval) => (
-            <option key={interval}>{interval}</option>
+            <option key={interval} value={interval}>
+              {intervalLabels[interval] ?? interval}
+            </option>
           ))}
         </select>
       </label>
@@ -136,13 +148,13 @@ function Tag({ source, tag, selection, variables = [], onChange }: Props & { tag
   const selected = filterValues(selection, tag)
   const usedVariables = filterVariables(selection, tag)
   const offeredVariables = [...new Set([...variables, ...usedVariables])]
-  const filterCount = selected.length + usedVariables.length
-  const [isOpen, setOpen] = useState(filterCount > 0)
+  const selectedCount = filterCount(selection, tag)
+  const [isOpen, setOpen] = useState(selectedCount > 0)
   return (
     <>
       <div class="tag">
         <button type="button" class="branch" aria-expanded={isOpen} onClick={(): void => setOpen(!isOpen)}>
-          <span>{tag}</span> {filterCount > 0 && <small>{filterCount} selected</small>}
+          <span>{tag}</span> {selectedCount > 0 && <small>{selectedCount} selected</small>}
         </button>
         <button
           type="button"
@@ -173,7 +185,7 @@ function Tag({ source, tag, selection, variables = [], onChange }: Props & { tag
           source={source}
           tag={tag}
           selected={selected}
-          onToggle={(value): void => onChange(toggleFilter(selection, tag, value))}
+          onToggle={(value): void => onChange(toggleValue(selection, tag, value))}
         />
       )}
     </>

@@ -6,7 +6,7 @@ import { query } from '../server/query'
 import { type Field, fields, NAMES_MAX, tags, tagValues } from '../server/schema'
 import { MINUTE_MS, zone, zoneName } from '../time/zone'
 import { type QuerySpec, timeRange } from './query-spec'
-import { isNumeric, type Selection, tagColumns, withSelection } from './selection'
+import { firstField, isNumeric, type Selection, tagColumns, withSelection } from './selection'
 
 /** A measurement in one retention policy. An empty policy stands for the default one. */
 export interface Source {
@@ -111,16 +111,22 @@ async function firstGrouping(from: Source, tagNames: string[], signal: AbortSign
   return []
 }
 
-/** Selects one of the `preferred` fields if possible, and a numeric one among those. */
-async function firstSelection(from: Source, preferred: string[], signal: AbortSignal): Promise<Selection> {
+/** Selects one of the `preferred` fields if possible. */
+async function firstSelection(
+  from: Source,
+  preferred: string[],
+  wantsStates: boolean,
+  signal: AbortSignal,
+): Promise<Selection> {
   const columns = await loadColumns(from, signal)
   const candidates = columns.fields.filter(({ name }) => preferred.includes(name))
-  const numeric = candidates.find(isNumeric)
+  const field = firstField(candidates, wantsStates)
+  const numeric = field !== undefined && isNumeric(field)
   const fieldNames = columns.fields.map(({ name }) => name)
   return {
     measurement: from.measurement,
     // One field, because different fields rarely have the same unit.
-    fields: numeric ? [numeric] : [...candidates, ...columns.fields].slice(0, 1),
+    fields: field ? [field] : columns.fields.slice(0, 1),
     filters: [],
     groupBy: numeric ? await firstGrouping(from, columns.tags, signal) : [],
     function: numeric ? 'mean' : 'none',
@@ -154,13 +160,14 @@ async function fitRange(from: Source, wanted: Range, signal: AbortSignal): Promi
 
 /** The query that a click on a measurement runs. Unless a field is named, it takes one that is still written. */
 export async function firstQuery(
-  wanted: Source & { field?: string },
+  wanted: Source & { field?: string; wantsStates?: boolean },
   base: QuerySpec,
   signal: AbortSignal,
 ): Promise<QuerySpec> {
   const from = await resolve(wanted, signal)
   const { range, extent } = await fitRange(from, timeRange(base), signal)
-  const selection = await firstSelection(from, wanted.field ? [wanted.field] : (extent?.lastFields ?? []), signal)
+  const preferred = wanted.field ? [wanted.field] : (extent?.lastFields ?? [])
+  const selection = await firstSelection(from, preferred, wanted.wantsStates === true, signal)
   return withSelection({ ...base, db: from.database, rp: from.policy, range: rangeText(range) }, selection)
 }
 

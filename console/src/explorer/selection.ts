@@ -6,7 +6,8 @@ import type { Field } from '../server/schema'
 import type { QuerySpec } from './query-spec'
 
 export const FUNCTIONS = ['mean', 'median', 'min', 'max', 'sum', 'count', 'first', 'last', 'increase', 'none'] as const
-export const INTERVALS = ['auto', '10s', '1m', '5m', '1h', '1d'] as const
+/** `range` gives one row for the whole time range. */
+export const INTERVALS = ['auto', '10s', '1m', '5m', '1h', '1d', 'range'] as const
 export const HOLD_LIMITS = ['1h', '1d', '7d', '30d'] as const
 
 type Aggregate = Exclude<(typeof FUNCTIONS)[number], 'none'>
@@ -47,7 +48,7 @@ interface CommonSelection extends Selection {
   function: CommonAggregate | 'none'
 }
 
-const SQL_INTERVALS: Record<Selection['interval'], string> = {
+const SQL_INTERVALS: Record<Exclude<Selection['interval'], 'range'>, string> = {
   auto: '$interval',
   '10s': 'INTERVAL 10 SECOND',
   '1m': 'INTERVAL 1 MINUTE',
@@ -68,6 +69,17 @@ const SQL_AGGREGATES: Record<CommonAggregate, (column: string) => string> = {
 }
 
 export const isNumeric = ({ type }: Field): boolean => /^(float|integer|unsigned)/.test(type)
+
+/** The field that a click on a measurement selects. Home Assistant writes `value` and `state` beside a sensor's attributes. */
+export function firstField(candidates: Field[], wantsStates: boolean): Field | undefined {
+  const named = (wanted: string): Field | undefined => candidates.find(({ name }) => name === wanted)
+  const numbers = candidates.filter(isNumeric)
+  const number = numbers.find(({ name }) => name === 'value') ?? numbers[0]
+  if (!wantsStates) return number ?? named('state') ?? candidates[0]
+
+  const others = candidates.filter((field) => !isNumeric(field))
+  return named('state') ?? others.find(({ type }) => type === 'boolean') ?? named('value') ?? others[0] ?? number
+}
 
 /** Strings and booleans have no mean, so they get `last`. */
 const aggregateFor = <T extends Aggregate>(field: Field, wanted: T): T | 'last' =>
@@ -126,10 +138,11 @@ function influxqlStatement(selection: Selection, policy: string | undefined): st
     const aggregate = aggregateFor(field, wanted)
     return `${aggregate}(${identifier(field.name)}) AS ${identifier(`${aggregate}_${field.name}`)}`
   })
-  const groups = [`time(${interval === 'auto' ? '$interval' : interval})`, ...tags]
+  const groups = interval === 'range' ? tags : [`time(${interval === 'auto' ? '$interval' : interval})`, ...tags]
+  const grouping = groups.length ? `GROUP BY ${groups.join(', ')} ` : ''
   const zone = hasLocalDays(selection) ? ` tz(${literal(selection.timeZone)})` : ''
   const fill = selection.hold ? `hold, ${selection.hold}` : 'none'
-  return `SELECT ${columns.join(', ')}\n${from}\nGROUP BY ${groups.join(', ')} fill(${fill})${zone}`
+  return `SELECT ${columns.join(', ')}\n${from}\n${grouping}fill(${fill})${zone}`
 }
 
 function sqlStatement(selection: CommonSelection, database: string, policy: string | undefined): string {
@@ -158,6 +171,10 @@ function sqlStatement(selection: CommonSelection, database: string, policy: stri
     const aggregate = aggregateFor(field, wanted)
     return `${SQL_AGGREGATES[aggregate](identifier(field.name))} AS ${alias(`${aggregate}_${field.name}`)}`
   })
+  if (interval === 'range') {
+    const grouping = tags.length ? `\nGROUP BY ${tags.join(', ')} ORDER BY ${tags.length + 1} DESC` : ''
+    return `SELECT ${[...tags, ...aggregates].join(', ')}\n${from}${grouping}`
+  }
   const columns = [`toStartOfInterval(time, ${SQL_INTERVALS[interval]}${zone}) AS ${bucket}`, ...tags, ...aggregates]
   return `SELECT ${columns.join(', ')}\n${from}\nGROUP BY ${[bucket, ...tags].join(', ')} ORDER BY ${[...tags, bucket].join(', ')}`
 }
@@ -184,13 +201,17 @@ function fluxScript(selection: CommonSelection, bucket: string): string {
   if (wanted === 'none') return pipeline(fields, ['sort(columns: ["_time"], desc: true)'])
   const aggregates = [...new Set(fields.map((field) => aggregateFor(field, wanted)))]
   const every = interval === 'auto' ? 'v.windowPeriod' : interval
+  const aggregation = (aggregate: CommonAggregate): string[] =>
+    interval === 'range'
+      ? [`${aggregate}()`, `keep(columns: [${['_field', '_value', ...groupBy].map(fluxString).join(', ')}])`]
+      : [`aggregateWindow(every: ${every}, fn: ${aggregate}, createEmpty: false, timeSrc: "_start")`]
   const pipelines = aggregates.map((aggregate) =>
     pipeline(
       fields.filter((field) => aggregateFor(field, wanted) === aggregate),
       [
         // These two choose by position, and a group has its series one after the other.
         ...(aggregate === 'first' || aggregate === 'last' ? ['sort(columns: ["_time"])'] : []),
-        `aggregateWindow(every: ${every}, fn: ${aggregate}, createEmpty: false, timeSrc: "_start")`,
+        ...aggregation(aggregate),
         `yield(name: "${aggregate}")`,
       ],
     ),
@@ -263,8 +284,22 @@ function withFilter<T extends Filtered>(selection: T, tag: string, values: strin
 export const toggleFilter = <T extends Filtered>(selection: T, tag: string, value: string): T =>
   withFilter(selection, tag, toggled(filterValues(selection, tag), value), filterVariables(selection, tag))
 
-export const toggleVariable = (selection: Selection, tag: string, name: string): Selection =>
-  withFilter(selection, tag, filterValues(selection, tag), toggled(filterVariables(selection, tag), name))
+export const filterCount = (selection: Filtered, tag: string): number =>
+  filterValues(selection, tag).length + filterVariables(selection, tag).length
+
+/** A tag's second value gets a line of its own. Whoever wants them together switches the grouping off again. */
+function groupedIfSeveral(before: Selection, after: Selection, tag: string): Selection {
+  const hasBecomeSeveral = filterCount(before, tag) === 1 && filterCount(after, tag) === 2
+  return hasBecomeSeveral && !after.groupBy.includes(tag) ? { ...after, groupBy: [...after.groupBy, tag] } : after
+}
+
+export const toggleValue = (selection: Selection, tag: string, value: string): Selection =>
+  groupedIfSeveral(selection, toggleFilter(selection, tag, value), tag)
+
+export function toggleVariable(selection: Selection, tag: string, name: string): Selection {
+  const variables = toggled(filterVariables(selection, tag), name)
+  return groupedIfSeveral(selection, withFilter(selection, tag, filterValues(selection, tag), variables), tag)
+}
 
 export function toggleField(selection: Selection, field: Field): Selection {
   const others = selection.fields.filter(({ name }) => name !== field.name)

@@ -7,6 +7,7 @@ import { typingRests, useLast, useLoaded } from '../loaded'
 import { Problem } from '../parts/problem'
 import { Builder } from './builder'
 import { SCHEMA_POLL_MS, type Source, searchSources } from './lookup'
+import { timeRange } from './query-spec'
 import { activeSelection, readSelection } from './selection'
 import type { QuerySession, QueryState } from './session'
 
@@ -95,6 +96,7 @@ export function SchemaTree({
                   editedText={activeSelection(draft) ? undefined : draft.q}
                   changeCount={changeCount}
                   language={languageOf(draft)}
+                  range={timeRange(draft)}
                   onChange={(next): void => void session.select(next)}
                 />
               )}

@@ -11,8 +11,10 @@ const ROW_PX = 25
 /** Rows and pixels beyond the edges that are drawn, too, so that nothing is blank while somebody scrolls. */
 const MARGIN_ROWS = 8
 const MARGIN_PX = 200
-/** Rows that decide how wide a column is. */
+/** The first rows, which decide how wide a column is, together with its longest text. */
 const SAMPLE = 100
+/** So many cells can be searched for the longest texts without a pause that somebody notices. */
+const SEARCHED_CELLS = 100_000
 const WIDTH_CHARS = { least: 5, most: 44 }
 /** The last column has no other one on its right that it would push away. */
 const LAST_WIDTH_CHARS = 200
@@ -33,12 +35,25 @@ const widthOf = (text: string) => text.length + (text.match(/[^\u0000-\u02ff]/g)
 /** A row has room for one line only, so line breaks become visible marks. */
 const oneLine = (text: string): string => text.replace(/\r\n?|\n/g, '↵')
 
+/** The row with a column's longest text. The first rows often belong to one series, whose tags say nothing of the others. */
+function longestTextRow(table: Table, column: Column): number {
+  const step = Math.ceil((table.size * table.columns.length) / SEARCHED_CELLS)
+  let longest = { row: 0, length: 0 }
+
+  for (let row = 0; row < table.size; row += step) {
+    const cell = table.cell(row, column)
+    if (typeof cell === 'string' && cell.length > longest.length) longest = { row, length: cell.length }
+  }
+  return longest.row
+}
+
 function arrange(table: Table, charPx: number, zone: Zone): Placed[] {
+  const firstRows = Array.from({ length: Math.min(table.size, SAMPLE) }, (_, row) => row)
   let left = 0
   return table.columns.map((column, at) => {
     let chars = widthOf(column.name)
     let isNumber = false
-    for (let row = 0; row < Math.min(table.size, SAMPLE); row++) {
+    for (const row of [...firstRows, longestTextRow(table, column)]) {
       const cell = table.cell(row, column)
       chars = Math.max(chars, widthOf(oneLine(table.text(row, column, zone))))
       isNumber ||= typeof cell === 'number' || typeof cell === 'bigint'
@@ -132,10 +147,7 @@ export function Grid({ table, size, label, mark, order, onSort }: GridProps) {
     observer.observe(grid.current!)
     return () => observer.disconnect()
   }, [])
-  const placed = useMemo(
-    () => arrange(table, charPx, zone),
-    [table, table.columns, Math.min(size, SAMPLE), charPx, zone],
-  )
+  const placed = useMemo(() => arrange(table, charPx, zone), [table, table.columns, size, charPx, zone])
   const numberPx = Math.max(3, String(size).length) * charPx + PADDING_PX
   const last = placed.at(-1)
   const width = numberPx + (last ? last.left + last.width : 0)

@@ -2,6 +2,7 @@
 import type { QuerySpec } from '../../explorer/query-spec'
 import { asList, asRecord, asRecords, type DashboardCell } from '../document'
 import { type CellModel, GAUGE_LIMITS, isChart, type Kind, type QueryModel, readCell, type Threshold } from '../model'
+import { specForKind } from './starting-query'
 
 type Members = Record<string, unknown>
 
@@ -79,12 +80,23 @@ export function withUnit(cell: DashboardCell, axis: ValueAxis, unit: string): Da
   return isChart(model) ? withAxis(withSuffix, axis, { suffix }) : withSuffix
 }
 
-/** The unit follows the cell into a kind that stores it elsewhere. */
-export function withLook(cell: DashboardCell, look: Look): DashboardCell {
-  const unit = unitOf(readCell(cell), 'y')
-  const changed = { ...cell, ranking: undefined, ...LOOKS[look] }
-  return unit && unit !== unitOf(readCell(changed), 'y') ? withUnit(changed, 'y', unit) : changed
+/** Sets the members that make a kind. The unit follows into a kind that stores it elsewhere, and so do built queries. */
+export function withKind(cell: DashboardCell, members: Members): DashboardCell {
+  const before = readCell(cell)
+  const after = readCell({ ...cell, ...members })
+
+  let changed = { ...cell, ...members }
+  for (const [index, spec] of before.queries.map(specOf).entries()) {
+    const suited = specForKind(spec, before, after)
+    if (suited.q !== spec.q) changed = withSpec(changed, index, suited)
+  }
+
+  const unit = unitOf(before, 'y')
+  return unit && unit !== unitOf(after, 'y') ? withUnit(changed, 'y', unit) : changed
 }
+
+export const withLook = (cell: DashboardCell, look: Look): DashboardCell =>
+  withKind(cell, { ranking: undefined, ...LOOKS[look] })
 
 export function withDecimalPlaces(cell: DashboardCell, decimalPlaces: number | undefined): DashboardCell {
   return { ...cell, decimalPlaces, enforceDecimals: decimalPlaces !== undefined }

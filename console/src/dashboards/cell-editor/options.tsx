@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks'
 import { SelectField, TextField } from '../../parts/form-fields'
 import type { Table } from '../../result/table'
 import type { DashboardCell } from '../document'
-import { type CellModel, DECIMAL_PLACES_MAX, isChart, isSingleValue } from '../model'
+import { type CellModel, DECIMAL_PLACES_MAX, isChart, isSingleValue, showsRanking } from '../model'
 import {
   COLOURS,
   editableThresholds,
@@ -24,7 +24,8 @@ import {
 } from './edits'
 import { suggestedLimits, suggestedUnit } from './suggestions'
 
-export type Edit = (change: (cell: DashboardCell) => DashboardCell) => void
+/** `runsQueries` says whether the preview should run the queries. */
+export type Edit = (change: (cell: DashboardCell) => DashboardCell, runsQueries?: boolean) => void
 
 interface Props {
   cell: CellModel
@@ -87,7 +88,7 @@ function AxisFields({ cell, tables, edit, axis }: Props & { axis: ValueAxis }): 
           Use {likelyUnit}
         </button>
       )}
-      {(isChart(cell) || cell.kind === 'Gauge') && (
+      {((isChart(cell) && !showsRanking(cell)) || cell.kind === 'Gauge') && (
         <div class="field-row">
           {limitField('min', 'Lower limit')}
           {limitField('max', 'Upper limit')}
@@ -148,7 +149,7 @@ export function Options(props: Props): JSX.Element {
         label="Kind"
         value={lookOf(cell) ?? cell.storedKind}
         options={Object.keys(LOOKS).map((look) => [look, look])}
-        onChange={(look) => edit((cell) => withLook(cell, look as Look))}
+        onChange={(look) => edit((cell) => withLook(cell, look as Look), true)}
       />
       {cell.kind !== 'Markdown' && (
         <TextField label="Title" value={cell.title} onChange={(name) => edit((cell) => ({ ...cell, name }))} />

@@ -100,7 +100,12 @@ export function CellEditor({ draft, definitions, parameters, onChange, onSave, o
         {cell.kind === 'Markdown' ? (
           <NoteField text={cell.note} onChange={(note) => edit((cell) => ({ ...cell, note }))} />
         ) : (
-          <Queries cell={cell} variables={definitions.map(({ name }) => name).filter(isUsableName)} edit={edit} />
+          <Queries
+            cell={cell}
+            variables={definitions.map(({ name }) => name).filter(isUsableName)}
+            range={range}
+            edit={edit}
+          />
         )}
       </div>
       {leaving && <DiscardDialog onDiscard={discard} onClose={() => setLeaving(undefined)} />}

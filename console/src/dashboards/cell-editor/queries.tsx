@@ -3,16 +3,19 @@ import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { suggestedGeometry } from '../../chart/suggestion'
 import type { QuerySpec } from '../../explorer/query-spec'
+import { type Range, rangeText } from '../../influxql/range'
 import { languageOf } from '../../language'
-import { SelectField } from '../../parts/form-fields'
+import { SelectField, TextField } from '../../parts/form-fields'
 import type { DashboardCell } from '../document'
-import { type CellModel, isChart, isSingleValue, readCell } from '../model'
+import { type CellModel, isChart, isSingleValue, readCell, showsRanking } from '../model'
 import { specOf, withoutEntry, withQuery, withSpec } from './edits'
 import { QueryFields } from './query-fields'
+import { startingSpec } from './starting-query'
 
 interface Props {
   cell: CellModel
   variables: string[]
+  range: Range
   /** `isComplete` says whether the preview should run the queries. */
   edit(change: (cell: DashboardCell) => DashboardCell, isComplete: boolean): void
 }
@@ -28,7 +31,7 @@ function withSpecAndGeometry(cell: DashboardCell, index: number, spec: QuerySpec
   return withSpec(isFollowing ? { ...cell, geom: geometryFor(spec) } : cell, index, spec)
 }
 
-export function Queries({ cell, variables, edit }: Props): JSX.Element {
+export function Queries({ cell, variables, range, edit }: Props): JSX.Element {
   const [chosenIndex, setIndex] = useState(0)
   const count = cell.queries.length
   const index = Math.max(0, Math.min(chosenIndex, count - 1))
@@ -57,6 +60,13 @@ export function Queries({ cell, variables, edit }: Props): JSX.Element {
             Remove query {index + 1}
           </button>
         )}
+        {query && isChart(cell) && !showsRanking(cell) && (
+          <TextField
+            label="Name in the legend"
+            value={query.label}
+            onChange={(label) => edit((cell) => withQuery(cell, index, { label: label || undefined }), true)}
+          />
+        )}
         {isChart(cell) && (count > 1 || query?.isOnRightAxis) && (
           <SelectField
             label="Axis"
@@ -72,8 +82,10 @@ export function Queries({ cell, variables, edit }: Props): JSX.Element {
       </div>
       <QueryFields
         key={`${index} of ${Math.max(count, 1)}`}
-        spec={query ? specOf(query) : { lang: 'flux' }}
+        spec={{ ...(query ? specOf(query) : { lang: 'flux' }), range: rangeText(range) }}
         variables={variables}
+        wantsStates={cell.kind === 'Mosaic'}
+        onStart={(spec) => edit((cell) => withSpecAndGeometry(cell, index, startingSpec(spec, readCell(cell))), true)}
         onChange={(spec, isComplete) => edit((cell) => withSpecAndGeometry(cell, index, spec), isComplete)}
       />
     </section>

@@ -17,11 +17,15 @@ interface Props {
   spec: QuerySpec
   /** The names of the variables that the builder offers. */
   variables: string[]
+  /** Whether a click on a measurement prefers a field of texts or booleans. */
+  wantsStates: boolean
+  /** Receives the query for a measurement that was clicked. */
+  onStart(spec: QuerySpec): void
   /** `isComplete` is false while the user types. */
   onChange(spec: QuerySpec, isComplete: boolean): void
 }
 
-export function QueryFields({ spec: stored, variables, onChange }: Props): JSX.Element {
+export function QueryFields({ spec: stored, variables, wantsStates, onStart, onChange }: Props): JSX.Element {
   const { database, databases } = useDatabase(stored.db)
   const [lookup, setLookup] = useState<{ opening?: Source; error?: Error }>({})
   const pending = useRef(new AbortController())
@@ -44,8 +48,11 @@ export function QueryFields({ spec: stored, variables, onChange }: Props): JSX.E
     setLookup({ opening: source })
 
     try {
-      const first = await firstQuery(source, spec, signal)
-      if (!signal.aborted) change(first)
+      const first = await firstQuery({ ...source, wantsStates }, spec, signal)
+      if (signal.aborted) return
+
+      setLookup({})
+      onStart(first)
     } catch (error) {
       if (!signal.aborted) setLookup({ error: error as Error })
     }

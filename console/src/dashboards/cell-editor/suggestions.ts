@@ -4,16 +4,13 @@ import { statementSource } from '../../explorer/statement-source'
 import { isNumber } from '../../result/lines'
 import type { Table } from '../../result/table'
 import type { QueryModel } from '../model'
+import { isUnit } from '../views/numbers'
 import { specOf } from './edits'
-
-/** Home Assistant names a measurement after the unit of its sensors. */
-const UNIT =
-  /^(°[CF]?|%|[kM]?(W|Wh|VA)|m?[VA]|Hz|[hk]?Pa|m?bar|lx|pp[mb]|dBm?|[mck]m|m³|L|km\/h|m\/s|[µμ]g\/m³|[kMG]i?B)$/
 
 export function suggestedUnit(query: QueryModel | undefined): string | undefined {
   const spec = query && specOf(query)
   const measurement = spec && (activeSelection(spec) ?? statementSource(spec))?.measurement
-  return measurement && UNIT.test(measurement) ? measurement : undefined
+  return measurement && isUnit(measurement) ? measurement : undefined
 }
 
 /** Round limits that include zero and leave some room beyond all values. */

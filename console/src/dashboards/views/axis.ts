@@ -1,7 +1,7 @@
 /** The options of a chart's axes. */
 import { legendValue, valueLabels } from '../../chart/labels'
 import type { AxisName, AxisOptions, CellModel } from '../model'
-import { numberText } from './numbers'
+import { numberText, readable } from './numbers'
 
 const UNIT_PREFIXES = ['', 'k', 'M', 'G', 'T', 'P', 'E']
 const LEGEND_DIGITS = 4
@@ -44,5 +44,9 @@ export function legendText(value: number, options: AxisOptions, decimalPlaces?: 
   const { unit, symbol } = unitFor(Math.abs(value), options.factor)
   if (decimalPlaces !== undefined) return withUnit(numberText(value / unit, { decimalPlaces }), symbol, options)
 
-  return withUnit(legendValue(unit === 1 ? value : Number((value / unit).toPrecision(LEGEND_DIGITS))), symbol, options)
+  return withUnit(
+    legendValue(unit === 1 ? readable(value) : Number((value / unit).toPrecision(LEGEND_DIGITS))),
+    symbol,
+    options,
+  )
 }

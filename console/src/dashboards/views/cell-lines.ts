@@ -14,9 +14,13 @@ import {
 import type { Result } from '../../result/run'
 import { cellText, type SeriesRows, type Table } from '../../result/table'
 import { type CellModel, isFromQueryPage } from '../model'
+import { isUnit } from './numbers'
 
 /** InfluxDB takes the first of these if the cell names no column for its time axis. */
 const TIME_COLUMNS = ['_time', '_stop', '_start']
+
+/** The columns that say nothing about their line, such as the builder's `mean_value`. */
+const PLAIN_COLUMN = /^([a-z]+_)?value$/
 
 /** The options of a cell that decide which lines its rows give. */
 export interface LineOptions {
@@ -33,12 +37,19 @@ export interface LineSource {
   columns: [name: string, place: number][]
 }
 
+/** A result, with the options of its query. */
+export interface DrawnResult extends Result {
+  isOnRightAxis?: boolean
+  /** The name that the user has given its lines. */
+  label?: string
+}
+
 interface NamedLine extends Pick<Line, 'times' | 'values'> {
   /** The parts of its name, by what they are. */
   nameParts: Map<string, string>
   /** Its name if nothing tells it from other lines. */
   plainName: string
-  result: Result
+  result: DrawnResult
 }
 
 /** The measurement and the field apart, so that a measurement which all lines share can be left out. */
@@ -96,7 +107,7 @@ export function lineSources(table: Table, options: LineOptions): LineSource[] {
 const tagText = (key: string, value: string): string =>
   /^([-\d.]*|true|false)$/.test(value) ? `${key}=${value}` : value
 
-function namedLines({ series, timePlace, columns }: LineSource, result: Result): NamedLine[] {
+function namedLines({ series, timePlace, columns }: LineSource, result: DrawnResult): NamedLine[] {
   const tags = Object.entries(series.tags).map(([key, value]): [string, string] => [`tag ${key}`, tagText(key, value)])
 
   // In Flux, the column is always `_value`. In the other languages, the query's author has chosen the tags and the column.
@@ -112,30 +123,58 @@ function namedLines({ series, timePlace, columns }: LineSource, result: Result):
   }))
 }
 
-/** Each name has only the parts that tell its line apart from others. Equal names are numbered. */
-function labelsOf(lines: NamedLine[]): string[] {
+/** For each line, the parts of its name that tell it apart from others. */
+function distinctiveParts(lines: NamedLine[]): [key: string, text: string][][] {
   const differs = (key: string): boolean => new Set(lines.map(({ nameParts }) => nameParts.get(key))).size > 1
+  return lines.map(({ nameParts }) => [...nameParts].filter(([key, text]) => text && differs(key)))
+}
+
+/** Leaves out a plain column, and then a measurement that is a unit, as far as the names still differ without them. */
+function shortNames(lines: NamedLine[], isShortened: boolean): string[] {
+  const parts = distinctiveParts(lines)
+  const namesWithout = (isSpare: (key: string, text: string) => boolean): string[] =>
+    parts.map((all) => all.flatMap(([key, text]) => (isSpare(key, text) ? [] : [text])).join(', '))
+  const isPlainColumn = (key: string, text: string): boolean =>
+    (key === 'column' && PLAIN_COLUMN.test(text)) || (key === 'quantity' && text === 'value')
+
+  const whole = namesWithout(() => false)
+  if (!isShortened) return whole
+
+  const choices = [
+    namesWithout((key, text) => isPlainColumn(key, text) || (!key.startsWith('tag ') && isUnit(text))),
+    namesWithout(isPlainColumn),
+  ]
+  const isClear = (names: string[], index: number): boolean =>
+    names[index] !== '' && names.filter((name) => name === names[index]).length === 1
+  return whole.map((name, index) => choices.find((names) => isClear(names, index))?.[index] ?? name)
+}
+
+/** A query's own name replaces all but what tells its lines apart. Equal names are numbered. */
+function labelsOf(lines: NamedLine[], { isFromQueryPage }: LineOptions): string[] {
+  const names = shortNames(lines, isFromQueryPage)
   const counts = new Map<string, number>()
 
-  return lines.map(({ nameParts, plainName }) => {
-    const distinctive = [...nameParts].filter(([key, part]) => part && differs(key)).map(([, part]) => part)
-    const label = distinctive.join(', ') || plainName
+  return lines.map((line, index) => {
+    const given = line.result.label?.trim()
+    const siblings = given ? lines.filter(({ result }) => result.label === line.result.label) : []
+    const parts = given ? [given, shortNames(siblings, true)[siblings.indexOf(line)]] : [names[index] || line.plainName]
+    const label = parts.filter(Boolean).join(', ')
     const count = (counts.get(label) ?? 0) + 1
 
     counts.set(label, count)
-    return count > 1 ? `${label} (${count})` : label
+    return label + (count > 1 ? ` (${count})` : '') + (line.result.isOnRightAxis ? ' (right axis)' : '')
   })
 }
 
 /** The lines of a chart; `undefined` if no series has both times and numbers. */
-export function cellLines(results: Result[], options: LineOptions, onRightAxis: Result[] = []): Lines | undefined {
+export function cellLines(results: DrawnResult[], options: LineOptions): Lines | undefined {
   const found = results.flatMap((result) =>
     lineSources(result.table, options).flatMap((source) => namedLines(source, result)),
   )
   const drawn = found.slice(0, LINES_MAX)
   if (drawn.length === 0) return undefined
 
-  const labels = labelsOf(drawn)
+  const labels = labelsOf(drawn, options)
   const { times, values, mergedCount } = align(drawn)
   return {
     times,
@@ -143,7 +182,7 @@ export function cellLines(results: Result[], options: LineOptions, onRightAxis: 
       label: labels[index] ?? '',
       quantity: '',
       values,
-      isOnRightAxis: onRightAxis.some((result) => result === drawn[index]?.result),
+      isOnRightAxis: drawn[index]?.result.isOnRightAxis === true,
     })),
     mergedCount,
     isCut: values.length < found.length,

@@ -5,13 +5,16 @@ import { type Column, cellText, Table } from '../../result/table'
 import type { Cell } from '../../server/query'
 import { columnNames } from '../../sql/csv'
 import type { Zone } from '../../time/zone'
-import type { CellModel } from '../model'
-import { numberText } from './numbers'
+import { type CellModel, isFromQueryPage } from '../model'
+import { numberText, readable } from './numbers'
 
 class CellTable extends Table {
+  private readonly isRounded: boolean
+
   constructor(private readonly options: CellModel) {
     // As in the result of SQL, the columns keep their order, and any of them may have times.
     super('sql')
+    this.isRounded = isFromQueryPage(options)
   }
 
   override text(row: number, column: Column, zone: Zone): string {
@@ -19,7 +22,10 @@ class CellTable extends Table {
     if (!isNumber(cell)) return super.text(row, column, zone)
 
     const { decimalPlaces, suffix } = this.options
-    return (decimalPlaces === undefined ? cellText(cell) : numberText(cell, this.options)) + suffix
+    if (decimalPlaces !== undefined) return numberText(cell, this.options) + suffix
+
+    // A template's table keeps all digits, as it does in InfluxDB.
+    return cellText(this.isRounded && typeof cell === 'number' ? readable(cell) : cell) + suffix
   }
 }
 

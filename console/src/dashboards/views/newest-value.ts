@@ -8,6 +8,8 @@ import type { Cell } from '../../server/query'
 interface Found {
   value: Cell
   row: Cell[]
+  /** Missing if no row has a time. */
+  time?: Time
 }
 
 /** The places of the columns that may have the value, the best one first. */

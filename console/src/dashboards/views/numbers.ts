@@ -2,6 +2,27 @@
 import type { Cell } from '../../server/query'
 import { type CellModel, DECIMAL_PLACES_MAX, type Threshold } from '../model'
 
+/** Home Assistant names a measurement after the unit of its sensors. */
+const UNIT =
+  /^(°[CF]?|%|[kM]?(W|Wh|VA)|m?[VA]|Hz|[hk]?Pa|m?bar|lx|pp[mb]|dBm?|[mck]m|m³|L|km\/h|m\/s|[µμ]g\/m³|[kMG]i?B)$/
+
+/** A number with more digits than this has been computed, and was not written that way. */
+const WRITTEN_DIGITS = 8
+/** Beyond this many digits, a float has only the errors of its arithmetic. */
+const EXACT_DIGITS = 12
+const COMPUTED_DIGITS = 4
+
+export const isUnit = (measurement: string): boolean => UNIT.test(measurement)
+
+/** Rounds a computed number to four digits, but to no fewer than two decimals. One such as 52.520008 stays as it is. */
+export function readable(value: number): number {
+  if (Number.isInteger(value) || !Number.isFinite(value)) return value
+
+  const written = Number(value.toPrecision(WRITTEN_DIGITS))
+  if (written === Number(value.toPrecision(EXACT_DIGITS))) return written
+  return Number(Math.abs(value) >= 100 ? value.toFixed(2) : value.toPrecision(COMPUTED_DIGITS))
+}
+
 const fixedFormats = new Map<number, Intl.NumberFormat>()
 
 function fixedFormat(digits: number): Intl.NumberFormat {

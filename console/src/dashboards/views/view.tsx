@@ -5,22 +5,32 @@ import { BarChart } from '../../chart/bar-chart'
 import { isDrawable } from '../../chart/layout'
 import { hasUnfinishedPoint, type TimeAxis, UNFINISHED_REMARK } from '../../chart/plot'
 import { StateChart } from '../../chart/state-chart'
-import { count, counted } from '../../format'
+import { count, counted, distance, moment } from '../../format'
 import type { TimeBuckets } from '../../influxql/range'
 import { barsOf } from '../../result/bars'
 import { isNumber } from '../../result/lines'
 import { type Result, ROWS_MAX } from '../../result/run'
 import { hasLimit, STATES_MAX, statesOf } from '../../result/states'
 import type { Table } from '../../result/table'
-import { activeQueries, type CellModel, isChart, isFromQueryPage, isSingleValue } from '../model'
+import {
+  activeQueries,
+  type CellModel,
+  isChart,
+  isFromQueryPage,
+  isSingleValue,
+  queriesOf,
+  showsRanking,
+} from '../model'
 import type { Answer } from '../queries/request'
+import { axisOptions, legendText } from './axis'
 import { CellChart } from './cell-chart'
 import { cellLines, hasNumericX, lineOptionsOf } from './cell-lines'
 import { Gauge } from './gauge'
-import { newestSeriesRemark, newestValue } from './newest-value'
+import { findNewest, newestSeriesRemark, newestValue } from './newest-value'
 import { Note } from './note'
 import { SingleValue } from './single-value'
 import { TableView } from './table-view'
+import { type ValueAge, valueAge } from './value-age'
 
 export interface ViewProps extends Omit<TimeAxis, 'span'> {
   cell: CellModel
@@ -46,10 +56,10 @@ export function Message({ isError, children }: { isError?: boolean; children: Co
   )
 }
 
-export function Remark({ texts }: { texts: (string | false)[] }): JSX.Element | null {
+export function Remark({ texts, isWarning }: { texts: (string | false)[]; isWarning?: boolean }): JSX.Element | null {
   const text = texts.filter(Boolean).join(' ')
   return text ? (
-    <p class="note cell-remark" title={text}>
+    <p class={isWarning ? 'note cell-remark doubtful' : 'note cell-remark'} title={text}>
       {text}
     </p>
   ) : null
@@ -86,13 +96,37 @@ function Undrawn({ reason, ...props }: DataProps & { reason: string }): JSX.Elem
   )
 }
 
+/** The age of the value that is shown, which the query that has it decides. */
+function shownAge({ cell, answers, tables }: DataProps): ValueAge | undefined {
+  const shown = findNewest(tables)?.row
+  const index = answers.findIndex(({ results }) => findNewest(results.map(({ table }) => table))?.row === shown)
+  const query = queriesOf(cell)[index]
+  const answer = answers[index]
+
+  return query && answer && valueAge(query, answer)
+}
+
+const minuteText = (time: number): string => moment(time).replace(/:\d\d( UTC)?$/, '$1')
+
 function Value(props: DataProps): JSX.Element {
-  const { cell, tables } = props
+  const { cell, answers, tables } = props
   const value = useMemo(() => newestValue(tables), [tables])
+  const age = useMemo(() => shownAge(props), [answers])
 
   if (value === undefined) return <Empty cell={cell} />
-  if (cell.kind !== 'Gauge') return <SingleValue value={value} cell={cell} />
-  return isNumber(value) ? <Gauge value={value} cell={cell} /> : <Undrawn {...props} reason="A gauge needs a number." />
+  if (age?.state === 'expired') return <Message>No value since {minuteText(age.since)}</Message>
+  if (cell.kind === 'Gauge' && !isNumber(value)) return <Undrawn {...props} reason="A gauge needs a number." />
+
+  return (
+    <>
+      {cell.kind === 'Gauge' && isNumber(value) ? (
+        <Gauge value={value} cell={cell} />
+      ) : (
+        <SingleValue value={value} cell={cell} />
+      )}
+      {age && <Remark isWarning texts={[`From ${distance(age.since)}, ${minuteText(age.since)}`]} />}
+    </>
+  )
 }
 
 /** The builder groups by tags, so its value may be that of any sensor. A template shows only what InfluxDB shows. */
@@ -123,18 +157,14 @@ function States(props: DataProps): JSX.Element {
     return <Undrawn {...props} reason={`States can have at most ${STATES_MAX} different values.`} />
   }
 
-  // Many rows scroll, which needs the keyboard focus.
-  const focus = { tabIndex: 0 }
   return (
     <>
-      <div class="cell-states" {...focus}>
-        <StateChart
-          states={states}
-          span={span}
-          startsWithSpan={hasEarlierPoints}
-          knownUntil={span && hasAllRows ? Math.min(span.to, receivedAt) : undefined}
-        />
-      </div>
+      <StateChart
+        states={states}
+        span={span}
+        startsWithSpan={hasEarlierPoints}
+        knownUntil={span && hasAllRows ? Math.min(span.to, receivedAt) : undefined}
+      />
       <Remark texts={[isCut && CUT_REMARK]} />
     </>
   )
@@ -150,27 +180,31 @@ function chartBuckets(answers: Answer[], areOnRightAxis: boolean[]): TimeBuckets
   return finest ? { ...finest, runningSince: running?.runningSince } : running
 }
 
+function Ranking(props: DataProps): JSX.Element {
+  const { cell, tables, isReduced } = props
+  const [table, another] = tables
+  const bars = useMemo(() => (table && !another && !isReduced ? barsOf(table, false) : undefined), [tables])
+  if (!bars) return <Undrawn {...props} reason="A ranking needs one query, with one row for each of several series." />
+
+  return <BarChart bars={bars} valueText={(value) => legendText(value, axisOptions(cell, 'y'), cell.decimalPlaces)} />
+}
+
 function Chart(props: DataProps): JSX.Element {
-  const { cell, answers, results, tables, isCut, isReduced, isNear, onRange, onReset } = props
+  const { cell, answers, results, isCut, isReduced, isNear, onRange, onReset } = props
   const span = answers.find((answer) => answer.span)?.span
 
-  const sides = activeQueries(cell).map(({ isOnRightAxis }) => isOnRightAxis)
+  const queries = activeQueries(cell)
+  const sides = queries.map(({ isOnRightAxis }) => isOnRightAxis)
+  const labels = queries.map(({ label }) => label)
   const buckets = chartBuckets(answers, sides)
-  const { found, drawable, bars } = useMemo(() => {
-    const found = cellLines(
-      results,
-      lineOptionsOf(cell),
-      answers.filter((_, index) => sides[index]).flatMap(({ results }) => results),
+  const { found, drawable } = useMemo(() => {
+    const drawn = answers.flatMap(({ results }, index) =>
+      results.map((result) => ({ ...result, isOnRightAxis: sides[index], label: labels[index] })),
     )
-    const mayBeRanking = isFromQueryPage(cell) && !isReduced && tables.length === 1 && cell.isRanking
-    return {
-      found,
-      drawable: found && { times: found.times, lines: found.lines.filter(isDrawable) },
-      bars: mayBeRanking && tables[0] ? barsOf(tables[0], false) : undefined,
-    }
-  }, [results, cell.xCol, cell.yCol, cell.isRanking, isFromQueryPage(cell), sides.join()])
+    const found = cellLines(drawn, lineOptionsOf(cell))
+    return { found, drawable: found && { times: found.times, lines: found.lines.filter(isDrawable) } }
+  }, [answers, cell.xCol, cell.yCol, isFromQueryPage(cell), JSON.stringify([sides, labels])])
 
-  if (bars) return <BarChart bars={bars} />
   if (hasNumericX(results, cell)) return <Undrawn {...props} reason="Only charts over time are drawn." />
   if (!found || !drawable) return <States {...props} />
 
@@ -226,6 +260,7 @@ function Drawing(props: ViewProps): JSX.Element {
   if (answers.length === 0) return <Message>This cell has no query.</Message>
 
   if (tables.every(({ size }) => size === 0)) return <Empty cell={cell} />
+  if (showsRanking(cell) && isFromQueryPage(cell)) return <Ranking {...data} />
   if (isChart(cell)) return <Chart {...data} />
   if (cell.kind === 'Mosaic') return <States {...data} />
   if (isSingleValue(cell)) return <NamedValue {...data} />

@@ -87,7 +87,6 @@ async function makeHome(page) {
   await addCell(page, 'Freezer', '°C', async () => {
     await button(tree(page), 'entity_id').click()
     await tick(page, 'freezer')
-    await tree(page).getByLabel('Function').selectOption('last')
     await field(page, 'Kind').selectOption('Gauge')
     await button(page, 'Use °C').click()
     await button(page, 'Use -25 to 0').click()

@@ -86,7 +86,11 @@ function actions(page, model, { pick }) {
     async () => {
       const tag = pick(Object.keys(TAGS))
       const value = pick(TAGS[tag])
+      const countBefore = model.filters[tag].length
       toggle(model.filters[tag], value)
+      // A second value switches the grouping on.
+      const hasBecomeSeveral = countBefore === 1 && model.filters[tag].length === 2
+      if (hasBecomeSeveral && !model.groupBy.includes(tag)) model.groupBy.push(tag)
       await group(`Values of ${tag}`).getByRole('checkbox', { name: value, exact: true }).click()
     },
     async () => {

@@ -1,0 +1,50 @@
+/** The builder's choices with which each kind of cell starts, so that the fewest clicks show the right number. */
+import type { QuerySpec } from '../../explorer/query-spec'
+import { activeSelection, isNumeric, type Selection, withSelection } from '../../explorer/selection'
+import { type CellModel, isSingleValue, showsRanking } from '../model'
+
+type Aggregation = Pick<Selection, 'function' | 'interval' | 'hold'>
+
+function startingAggregation(cell: CellModel, { fields }: Selection): Aggregation {
+  // With `auto`, a long range would have time buckets of days, which hide that a sensor has fallen silent.
+  if (isSingleValue(cell)) return { function: 'last', interval: '1h', hold: '1d' }
+  if (cell.kind === 'Mosaic' || !fields.some(isNumeric)) return { function: 'none', interval: 'auto', hold: undefined }
+  if (cell.kind === 'Single_Stat_Plus_Line') return { function: 'last', interval: 'auto', hold: undefined }
+
+  return { function: 'mean', interval: showsRanking(cell) ? 'range' : 'auto', hold: undefined }
+}
+
+/** The last value or the state of several series together would be that of any of them. */
+function startingGroups(cell: CellModel, { groupBy, tagColumns, function: chosen }: Selection): string[] {
+  const isOfEachSeries = chosen === 'last' || cell.kind === 'Mosaic' || (showsRanking(cell) && groupBy.length === 0)
+  return isOfEachSeries ? [...new Set([...groupBy, ...tagColumns.map(([tag]) => tag)])] : groupBy
+}
+
+/** The query for a measurement that has just been clicked. */
+export function startingSpec(spec: QuerySpec, cell: CellModel): QuerySpec {
+  const selection = activeSelection(spec)
+  if (!selection) return spec
+
+  const started = { ...selection, ...startingAggregation(cell, selection) }
+  return withSelection(spec, { ...started, groupBy: startingGroups(cell, started) })
+}
+
+/** The query after a change of its cell's kind. What the user has typed or chosen stays, but a ranking has no time axis. */
+export function specForKind(spec: QuerySpec, before: CellModel, after: CellModel): QuerySpec {
+  const selection = activeSelection(spec)
+  if (!selection || after.kind === 'Table' || after.kind === 'Markdown') return spec
+
+  const old = startingAggregation(before, selection)
+  const start = startingAggregation(after, selection)
+  const hasOldInterval = selection.interval === old.interval
+  const isUntouched = hasOldInterval && selection.function === old.function
+  const changed: Selection = {
+    ...selection,
+    function: isUntouched ? start.function : selection.function,
+    interval: hasOldInterval || showsRanking(after) ? start.interval : selection.interval,
+    hold: isUntouched && selection.hold === old.hold ? start.hold : selection.hold,
+  }
+
+  const keepsGroups = !isUntouched && !showsRanking(after)
+  return withSelection(spec, keepsGroups ? changed : { ...changed, groupBy: startingGroups(after, changed) })
+}
