@@ -131,7 +131,7 @@ function revisedBounds(language: Language, text: string, range: Range, times: st
   const judged = withResultDays(text, language, range, [table], NOW)
 
   const bounds = withRange(text, judged.range, language).match(/\d{13}/g) ?? []
-  return judged.isCut ? bounds.map((ms) => new Date(Number(ms)).toISOString().slice(5, 13)).join(' to ') : undefined
+  return judged.isPartial ? bounds.map((ms) => new Date(Number(ms)).toISOString().slice(5, 13)).join(' to ') : undefined
 }
 
 const midnights = (...days: string[]): string[] => days.map((day) => `2026-${day}T00:00:00Z`)

@@ -261,13 +261,14 @@ test('the lines of a cell are named without units and plain columns, unless only
   const labelsOf = (...lines: [measurement: string, sensor: string, column: string, label?: string][]) => {
     const results = lines.map(([name, entity_id, column, label]) => {
       const table = new Table('influxql')
-      table.add({ name, tags: { entity_id }, columns: ['time', column], values: [[at(1), 1]] })
+      table.add({ name, tags: entity_id ? { entity_id } : {}, columns: ['time', column], values: [[at(1), 1]] })
       return { table, messages: [], label }
     })
     return cellLines(results, { isFromQueryPage: true, xCol: '', yCol: '' })?.lines.map(({ label }) => label)
   }
 
   deepEqual(labelsOf(['kWh', 'meter', 'increase_value'], ['°C', 'hall', 'mean_value']), ['meter', 'hall'])
+  deepEqual(labelsOf(['kWh', '', 'increase_value']), ['kWh'])
   deepEqual(labelsOf(['kWh', 'plug', 'increase_value'], ['W', 'plug', 'mean_value']), ['kWh', 'W'])
   deepEqual(labelsOf(['W', 'plug', 'min_value'], ['W', 'plug', 'max_value']), ['min_value', 'max_value'])
   deepEqual(labelsOf(['cpu', 'a', 'load'], ['mem', 'b', 'used']), ['cpu, a, load', 'mem, b, used'])

@@ -4,7 +4,7 @@ import { useMemo, useState } from 'preact/hooks'
 import { counted } from '../format'
 import type { StateRow, States } from '../result/states'
 import { useShared } from '../shared'
-import { zone as chosenZone, wallClock } from '../time/zone'
+import { zone as chosenZone, DAY_MS, MINUTE_MS, wallClock } from '../time/zone'
 import { useMedia } from './charts'
 import { lineColour, type TimeAxis } from './plot'
 
@@ -105,6 +105,7 @@ export function StateChart({ states, span, startsWithSpan, knownUntil }: Props):
   const from = span && startsWithSpan ? span.from : Math.min(states.from, span?.from ?? states.from)
   const to = Math.max(end, span?.to ?? end, from + MIN_SPAN_MS)
   const clock = (time: number): string => wallClock(time, zone).replace(/(:00)?\.\d+$/, '')
+  const endText = (time: number): string => clock(to - from < DAY_MS ? time : time - (time % MINUTE_MS))
 
   // The rows may have thousands of bars, and must not be drawn again at each move of the pointer.
   const rows = useMemo(
@@ -125,8 +126,8 @@ export function StateChart({ states, span, startsWithSpan, knownUntil }: Props):
       <div class="state-rows" style={{ '--rows': rows.length }} {...focus}>
         {rows}
         <p class="state-ends">
-          <span>{clock(from)}</span>
-          <span>{clock(to)}</span>
+          <span>{endText(from)}</span>
+          <span>{endText(to)}</span>
         </p>
       </div>
       <p class="state-legend">

@@ -203,7 +203,12 @@ function fluxScript(selection: CommonSelection, bucket: string): string {
   const every = interval === 'auto' ? 'v.windowPeriod' : interval
   const aggregation = (aggregate: CommonAggregate): string[] =>
     interval === 'range'
-      ? [`${aggregate}()`, `keep(columns: [${['_field', '_value', ...groupBy].map(fluxString).join(', ')}])`]
+      ? [
+          `${aggregate}()`,
+          `keep(columns: [${['_field', '_value', ...groupBy].map(fluxString).join(', ')}])`,
+          'group(columns: ["_field"])',
+          'sort(desc: true)',
+        ]
       : [`aggregateWindow(every: ${every}, fn: ${aggregate}, createEmpty: false, timeSrc: "_start")`]
   const pipelines = aggregates.map((aggregate) =>
     pipeline(

@@ -290,7 +290,7 @@ function prepare(spec: QuerySpec, editorText: string): Execution {
   const reviseText = (tables: Table[]): string | undefined => {
     const judged = withResultDays(text, language, execution.range, tables, Date.now())
     execution.range = judged.range
-    return judged.isCut ? withRange(text, judged.range, language) : undefined
+    return judged.isPartial ? withRange(text, judged.range, language) : undefined
   }
 
   const target = { database: spec.db, policy: spec.rp, language }

@@ -1,6 +1,6 @@
 /** Recognizes days, weeks and months by the times in a result, whichever functions have made them. */
 import type { Bounds } from '../flux/window-period'
-import { intervalOf, type Range, rangeBounds, statementTokens, usesVariable } from '../influxql/range'
+import { ALL_TIMES, intervalOf, type Range, rangeBounds, statementTokens, usesVariable } from '../influxql/range'
 import { groupsByTime } from '../influxql/statements'
 import { type Token, unquote } from '../influxql/tokens'
 import type { Language } from '../language'
@@ -80,7 +80,7 @@ function fittingDivision(times: number[], timeZone: string, from: number): Divis
   )
 }
 
-function isCut(times: number[], division: Division, { from, to }: Bounds, now: number): boolean {
+function hasPartialEnd(times: number[], division: Division, { from, to }: Bounds, now: number): boolean {
   const lastEnd = periodStart(times.at(-1) ?? 0, division, 1)
   return (times[0] ?? from) < from || (to < now && lastEnd > to)
 }
@@ -95,10 +95,10 @@ export function withResultDays(
   range: Range,
   tables: Table[],
   now: number,
-): { range: Range; isCut: boolean } {
-  const bounds = rangeBounds(range, now)
-  if (!bounds || language === 'flux' || !usesVariable(text, '$time', language)) return { range, isCut: false }
+): { range: Range; isPartial: boolean } {
+  if (language === 'flux') return { range, isPartial: false }
 
+  const bounds = (usesVariable(text, '$time', language) && rangeBounds(range, now)) || ALL_TIMES
   const judged = statementTokens(text, language).map((statement, index) => {
     const table = tables[index]
     const timeZone = zoneToJudge(statement, language, range)
@@ -106,11 +106,11 @@ export function withResultDays(
 
     const times = distinctTimes(table, timeZone)
     const division = times.length > 0 ? fittingDivision(times, timeZone, bounds.from) : undefined
-    return { division, isCut: division && isCut(times, division, bounds, now) }
+    return { division, isPartial: division && hasPartialEnd(times, division, bounds, now) }
   })
 
   return {
     range: { ...range, resultDivisions: judged.map(({ division }) => division) },
-    isCut: judged.some(({ isCut }) => isCut),
+    isPartial: judged.some(({ isPartial }) => isPartial),
   }
 }

@@ -25,6 +25,8 @@ export interface States {
   isCut: boolean
 }
 
+const compareNames = new Intl.Collator('en', { numeric: true }).compare
+
 const isText = (cell: Cell | undefined): boolean => typeof cell === 'string' && !isTime(cell)
 
 /** Without `GROUP BY`, tags are texts too. InfluxQL has them after the field, and SQL usually before it. */
@@ -75,20 +77,23 @@ function* pointsOf(series: SeriesRows, table: Table): Generator<{ names: string[
 
 /** `undefined` if no series has both times and values. */
 export function statesOf(tables: Table[]): States | undefined {
-  const found = new Map<string, { names: string[]; points: StateRow['changes'] }>()
+  const found = new Map<string, { index: number; names: string[]; points: StateRow['changes'] }>()
   for (const [index, table] of tables.entries()) {
     for (const series of table.series()) {
       for (const { names, time, value } of pointsOf(series, table)) {
         // A tag may be a column in some rows of a series, and a group in others.
         const key = JSON.stringify([index, names.filter(Boolean)])
-        const row = found.get(key) ?? { names, points: [] }
+        const row = found.get(key) ?? { index, names, points: [] }
         row.points.push({ time, value })
         found.set(key, row)
       }
     }
   }
 
-  const drawn = [...found.values()].slice(0, LINES_MAX)
+  // In the order of their points, the rows would change places whenever a state changes.
+  const drawn = [...found.values()]
+    .sort((a, b) => a.index - b.index || compareNames(a.names.join(), b.names.join()))
+    .slice(0, LINES_MAX)
   if (drawn.length === 0) return undefined
   for (const { points } of drawn) points.sort((a, b) => a.time - b.time)
 

@@ -74,7 +74,7 @@ export async function runQuery(request: QueryRequest, signal: AbortSignal): Prom
     const reviseText = (tables: Table[]): string | undefined => {
       const judged = withResultDays(query, language ?? 'flux', range, tables, Date.now())
       range = judged.range
-      return judged.isCut ? sentText(request, range) : undefined
+      return judged.isPartial ? sentText(request, range) : undefined
     }
     const { results, isCut, isReduced, error } = await complete(
       prepare(request, range, { reviseText }),

@@ -117,7 +117,7 @@ function namedLines({ series, timePlace, columns }: LineSource, result: DrawnRes
   return linesOf({ ...series, places: new Map(columns) }, timePlace).map(({ times, values, column }) => ({
     times,
     values,
-    plainName: plainName || column,
+    plainName: plainName || (PLAIN_COLUMN.test(column) && series.measurement) || column,
     result,
     nameParts: new Map([['result', result.name ?? ''], ...quantityParts(series), ...tags, ['column', column]]),
   }))

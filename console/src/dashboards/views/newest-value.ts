@@ -69,10 +69,15 @@ export function findNewest(tables: Table[]): Found | undefined {
 
 export const newestValue = (tables: Table[]): Cell | undefined => findNewest(tables)?.value
 
-/** Names the series whose value is shown, if there are several. */
-export function newestSeriesRemark(tables: Table[]): string | false {
+/**
+ * Names the series whose value is shown, if there are several. `tickedTags` are those of which the query asks for
+ * several values. They name a single series too, because the others may have fallen silent.
+ */
+export function newestSeriesRemark(tables: Table[], tickedTags: string[] = []): string | false {
   const all = tables.flatMap((table) => [...table.series()])
-  const row = all.length > 1 ? findNewest(tables)?.row : undefined
+  if (all.length === 1) return tickedTags.flatMap((tag) => all[0]?.tags[tag] ?? []).join(', ') || false
+
+  const row = findNewest(tables)?.row
   const shown = row && all.find(({ rows }) => rows.includes(row))
   if (!shown) return false
 

@@ -114,7 +114,10 @@ function Value(props: DataProps): JSX.Element {
   const age = useMemo(() => shownAge(props), [answers])
 
   if (value === undefined) return <Empty cell={cell} />
-  if (age?.state === 'expired') return <Message>No value since {minuteText(age.since)}</Message>
+  if (age?.state === 'expired') {
+    const text = `No value since ${minuteText(age.since)}`
+    return isChart(cell) ? <Remark isWarning texts={[text]} /> : <Message>{text}</Message>
+  }
   if (cell.kind === 'Gauge' && !isNumber(value)) return <Undrawn {...props} reason="A gauge needs a number." />
 
   return (

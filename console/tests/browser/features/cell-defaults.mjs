@@ -128,6 +128,13 @@ export function daily_totals_of_a_range_from_an_evening_are_whole_days_and_bars_
     )
 
     await eventually(async () => (await tableRows(page)).map(([, sum]) => sum), ['24', '48'])
+
+    // On the Query page, the legend has the value under the pointer.
+    const q = 'SELECT integral(value, 1h) FROM W WHERE $time GROUP BY time(1d) fill(hold, 1d)'
+    await go(page, 'query', { db: DB, range, q })
+    const plot = page.locator('.chart .u-over')
+    await plot.hover({ position: { x: 0.45 * (await plot.boundingBox()).width, y: 100 } })
+    await eventually(() => page.locator('.u-value').allTextContents(), ['2026-01-03 00:00:00.000', '24'])
   })
 }
 
@@ -151,7 +158,7 @@ export function states_and_tables_fit_their_cells_and_a_unit_survives_a_change_o
   return withCells(browser, node, { lines, cells, range: lastHours(168) }, async (page) => {
     const doors = cellOf(page, 'doors')
     const changed = ['back', 'cellar', 'front'].map((name) => `${name}: 1 change, and last open`)
-    await eventually(async () => (await statesOf(doors)).sort(), [...changed, 'garage: 0 changes, and last open'])
+    await eventually(() => statesOf(doors), [...changed, 'garage: 0 changes, and last open'])
     await doors.getByText('2025-12-29 12:00').waitFor()
     const frame = await doors.boundingBox()
     const legend = await doors.locator('.state-legend').boundingBox()
