@@ -254,6 +254,7 @@ test('a single value names its series if there are several', () => {
   })
 
   equal(newestSeriesRemark([tableOf(meter('house', 1))]), false)
+  equal(newestSeriesRemark([tableOf(meter('house', 1))], ['entity_id']), 'house')
   equal(newestSeriesRemark([tableOf(meter('house', 1), meter('dryer', 2))]), 'dryer, one of 2 series')
 })
 

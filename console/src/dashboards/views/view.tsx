@@ -5,6 +5,7 @@ import { BarChart } from '../../chart/bar-chart'
 import { isDrawable } from '../../chart/layout'
 import { hasUnfinishedPoint, type TimeAxis, UNFINISHED_REMARK } from '../../chart/plot'
 import { StateChart } from '../../chart/state-chart'
+import { activeSelection, filterCount } from '../../explorer/selection'
 import { count, counted, distance, moment } from '../../format'
 import type { TimeBuckets } from '../../influxql/range'
 import { barsOf } from '../../result/bars'
@@ -12,6 +13,7 @@ import { isNumber } from '../../result/lines'
 import { type Result, ROWS_MAX } from '../../result/run'
 import { hasLimit, STATES_MAX, statesOf } from '../../result/states'
 import type { Table } from '../../result/table'
+import { specOf } from '../cell-editor/edits'
 import {
   activeQueries,
   type CellModel,
@@ -135,7 +137,11 @@ function Value(props: DataProps): JSX.Element {
 /** The builder groups by tags, so its value may be that of any sensor. A template shows only what InfluxDB shows. */
 function NamedValue(props: DataProps): JSX.Element {
   const { cell, tables } = props
-  const remark = useMemo(() => newestSeriesRemark(tables), [tables])
+  const remark = useMemo(() => {
+    const [selection] = activeQueries(cell).map((query) => activeSelection(specOf(query)))
+    const tickedTags = selection?.groupBy.filter((tag) => filterCount(selection, tag) > 1)
+    return newestSeriesRemark(tables, tickedTags)
+  }, [tables])
 
   return (
     <>

@@ -96,6 +96,14 @@ const barShare = (chart) =>
     return data.filter((red, index) => index % 4 === 0 && data[index + 2] - red > 80).length / area.clientWidth
   })
 
+/** Points at the first evening in a chart of two days. */
+async function textsAtFirstEvening(chart, texts) {
+  const plot = chart.locator('.u-over')
+  const { width, height } = await plot.boundingBox()
+  await plot.hover({ position: { x: 0.45 * width, y: height / 2 } })
+  return texts.allTextContents()
+}
+
 export function daily_totals_of_a_range_from_an_evening_are_whole_days_and_bars_a_day_wide(browser, node) {
   const lines = [
     ...hourly(96, (hour) => `W,entity_id=meter value=${hour < 36 ? 2 : 1}`),
@@ -119,22 +127,15 @@ export function daily_totals_of_a_range_from_an_evening_are_whole_days_and_bars_
     for (const name of ['bars', 'one bar'])
       await eventually(async () => (await barShare(cellOf(page, name))) > 0.7, true, name)
 
-    // This is the evening of the first day.
-    const { x, y, width, height } = await chart.locator('.u-over').boundingBox()
-    await page.mouse.move(x + 0.45 * width, y + height / 2)
-    await eventually(
-      async () => (await page.getByRole('tooltip').locator('b').allTextContents()).sort(),
-      ['20.33', '24'],
-    )
-
+    const tooltip = page.getByRole('tooltip').locator('b')
+    await eventually(async () => (await textsAtFirstEvening(chart, tooltip)).sort(), ['20.33', '24'])
     await eventually(async () => (await tableRows(page)).map(([, sum]) => sum), ['24', '48'])
 
     // On the Query page, the legend has the value under the pointer.
     const q = 'SELECT integral(value, 1h) FROM W WHERE $time GROUP BY time(1d) fill(hold, 1d)'
     await go(page, 'query', { db: DB, range, q })
-    const plot = page.locator('.chart .u-over')
-    await plot.hover({ position: { x: 0.45 * (await plot.boundingBox()).width, y: 100 } })
-    await eventually(() => page.locator('.u-value').allTextContents(), ['2026-01-03 00:00:00.000', '24'])
+    const legend = page.locator('.u-value')
+    await eventually(() => textsAtFirstEvening(page.locator('.chart'), legend), ['2026-01-03 00:00:00.000', '24'])
   })
 }
 
