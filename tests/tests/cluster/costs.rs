@@ -98,8 +98,15 @@ fn new_node_gets_a_file_of_many_days_in_few_readings_and_entries() {
 
     let readings = file_readings(&cluster.nodes[0]) - readings_before;
     assert!(readings < 25.0, "the file was read {readings} times");
-    let entries = metric(&cluster.nodes[1], "wal_last_sequence");
-    assert!(entries < (SMALL_TABLES + 20) as f64, "{entries} entries");
+
+    // The source also replicates the writes that its WAL still has, which are no part of the sync. It counts each a moment
+    // after the new node has stored it.
+    let [source, copy] = [&cluster.nodes[0], &cluster.nodes[1]];
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        let replicated = source.peer_metric("entries_total", copy).unwrap();
+        let entries = metric(copy, "wal_last_sequence") - replicated;
+        assert!(entries < (SMALL_TABLES + 20) as f64, "{entries} entries");
+    });
     assert_same_history(&cluster);
 }
 
