@@ -154,3 +154,9 @@ test('a stream is good only while it is answered and keeps up, and shows what it
   equal(streamStatus(stream({ latestErrorMessage: 'refused' })).tone, 'bad')
   equal(lossStatus(stream({ refusedPoints: 1, expiredPoints: 2 })).text, '3 points')
 })
+
+test('a continuous query that runs shows the warning of the node', () => {
+  const status = stateStatus({ state: 'waiting', warning: 'the source is too short' }, NOW)
+  equal(allText(status), 'scheduled\nthe source is too short')
+  equal(status.tone, 'doubtful')
+})

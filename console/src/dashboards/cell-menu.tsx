@@ -111,22 +111,25 @@ export function CellMenu({ cell, opener, queryLinks, edits, onEnlarge, onClose }
     const menu = element.current
     if (!menu) return undefined
 
-    menu.showPopover()
     placeBelow(menu, opener)
     menu.querySelector<HTMLElement>('a, button')?.focus()
     return () => queueMicrotask(() => document.activeElement === document.body && opener.focus({ preventScroll: true }))
   }, [opener])
 
+  // Old tablets have no popovers, which would do this by themselves.
+  useLayoutEffect(() => {
+    const listening = new AbortController()
+    const { signal } = listening
+    const isOutside = ({ target }: Event): boolean => !element.current?.contains(target as Node)
+
+    addEventListener('pointerdown', (event) => isOutside(event) && onClose(), { signal })
+    addEventListener('keydown', ({ key }) => key === 'Escape' && onClose(), { signal })
+    return () => listening.abort()
+  }, [onClose])
+
   const note = cell.kind === 'Markdown' || cell.showsNoteIfEmpty ? '' : cell.note
   return (
-    <div
-      ref={element}
-      popover="auto"
-      class="cell-menu"
-      role="dialog"
-      aria-label={`Menu of ${cellName(cell)}`}
-      onToggle={(event) => event.newState === 'closed' && onClose()}
-    >
+    <div ref={element} class="cell-menu" role="dialog" aria-label={`Menu of ${cellName(cell)}`}>
       {queryLinks.map((href, index) => (
         <a key={href} class="button" href={href}>
           {queryLinks.length > 1 ? `Open query ${index + 1} in Query` : 'Open in Query'}

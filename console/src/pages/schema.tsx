@@ -11,6 +11,7 @@ import { NewDatabase } from '../parts/new-database'
 import { Page } from '../parts/page'
 import { Policies } from '../parts/policies'
 import { Problem } from '../parts/problem'
+import { RenameDialog } from '../parts/rename-dialog'
 import { DatabaseSelect, useDatabase } from '../parts/target'
 import { go, link } from '../route'
 import { useAccess } from '../server/access'
@@ -44,6 +45,7 @@ export function Schema({ parameters }: { parameters: Parameters }): JSX.Element 
 }
 
 function DatabaseTools({ database }: { database: string }): JSX.Element {
+  const [isRenaming, setRenaming] = useState(false)
   const drop = async (): Promise<void> => {
     const statement = `DROP DATABASE ${identifier(database)}`
     const lead = `This permanently deletes the database “${database}”, with all its points and continuous queries.`
@@ -53,12 +55,21 @@ function DatabaseTools({ database }: { database: string }): JSX.Element {
   }
   return (
     <>
-      <a class="button" href={link('query', { q: `ALTER DATABASE ${identifier(database)} RENAME TO "name"` })}>
+      <button type="button" onClick={() => setRenaming(true)}>
         Rename database…
-      </a>
+      </button>
       <button type="button" onClick={drop}>
         Drop database…
       </button>
+      {isRenaming && (
+        <RenameDialog
+          kind="database"
+          database={database}
+          oldName={database}
+          onRenamed={(db) => go('schema', { db })}
+          onClose={() => setRenaming(false)}
+        />
+      )}
     </>
   )
 }

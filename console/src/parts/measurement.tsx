@@ -1,15 +1,15 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { blankNameProblem, type Plan } from '../admin/plan'
+import type { Plan } from '../admin/plan'
 import { identifier, literal, source } from '../influxql/quote'
 import { useLoaded } from '../loaded'
 import { go, link } from '../route'
 import { useAccess } from '../server/access'
 import { policiesWith } from '../server/policies'
 import { fields, tags, tagValues } from '../server/schema'
-import { TextField } from './form-fields'
 import { List, Loading } from './list'
 import { Problem } from './problem'
+import { RenameDialog } from './rename-dialog'
 import { StatementDialog } from './statement-form'
 
 const MAX_TAG_VALUES = 12
@@ -24,19 +24,6 @@ const planDrop = (statement: string, subject: string): Plan => ({
   warnings: [`This permanently deletes ${subject} in all retention policies of the database.`],
   isDestructive: true,
 })
-
-function planRename(measurement: string, name: string): Plan {
-  const problem = name === measurement ? 'Enter another name.' : blankNameProblem(name)
-  if (problem) return { problem }
-
-  return {
-    statement: alter(measurement, `RENAME TO ${identifier(name)}`),
-    warnings: [
-      `Dashboards, alerts and tasks that read “${measurement}” find no points until you give them the new name.`,
-      'Writes to the old name are forwarded for a while, by default 30 days. Change your clients in that time.',
-    ],
-  }
-}
 
 function useMayAlter(database: string): boolean {
   const { canRead, canWrite } = useAccess()
@@ -122,34 +109,6 @@ function Fields({ db, rp, measurement }: Address): JSX.Element {
   )
 }
 
-function RenameDialog(props: { address: Address; onRenamed(): void; onClose(): void }): JSX.Element {
-  const { address, onRenamed, onClose } = props
-  const [name, setName] = useState(address.measurement)
-  const finish = (): void => {
-    onRenamed()
-    go('schema', { ...address, measurement: name })
-  }
-
-  return (
-    <StatementDialog
-      title="Rename measurement"
-      action="Rename measurement"
-      database={address.db}
-      plan={planRename(address.measurement, name)}
-      onDone={finish}
-      onClose={onClose}
-    >
-      <TextField
-        label="New name"
-        isFirst
-        hint="It applies to all retention policies."
-        value={name}
-        onChange={setName}
-      />
-    </StatementDialog>
-  )
-}
-
 function Tools({ address, onChanged }: { address: Address; onChanged(): void }): JSX.Element {
   const { db, measurement } = address
   const { isAdmin } = useAccess()
@@ -175,7 +134,18 @@ function Tools({ address, onChanged }: { address: Address; onChanged(): void }):
           Drop measurement…
         </button>
       )}
-      {isRenaming && <RenameDialog address={address} onRenamed={onChanged} onClose={() => setRenaming(false)} />}
+      {isRenaming && (
+        <RenameDialog
+          kind="measurement"
+          database={address.db}
+          oldName={address.measurement}
+          onRenamed={(measurement) => {
+            onChanged()
+            go('schema', { ...address, measurement })
+          }}
+          onClose={() => setRenaming(false)}
+        />
+      )}
       {isDropping && (
         <StatementDialog
           title="Drop measurement?"

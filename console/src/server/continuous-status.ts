@@ -11,15 +11,17 @@ const timeRange = (from: string, to: string): string => `${moment(Date.parse(fro
 
 export function stateStatus(runs: Runs | undefined, now: number): Status {
   if (!runs) return UNKNOWN
-  const { state, failures, last_error: error, left_out: skipped, next_run: nextRun } = runs
+  const { state, failures, last_error: error, left_out: skipped, next_run: nextRun, warning } = runs
   if (state === 'idle') return { text: 'never runs', tone: 'doubtful', details: [error] }
   const skipNote = skipped && `Missed runs were skipped from ${timeRange(skipped.from, skipped.to)}.`
   // A query that is being retried is reported as running.
-  if (failures || error) return { text: 'failing', tone: 'bad', details: [error, skipNote] }
+  if (failures || error) return { text: 'failing', tone: 'bad', details: [error, skipNote, warning] }
   if (state === 'waiting' && nextRun && now - Date.parse(nextRun) > OVERDUE_MS) {
-    return { text: 'overdue', tone: 'doubtful', details: [skipNote] }
+    return { text: 'overdue', tone: 'doubtful', details: [skipNote, warning] }
   }
-  return { text: state === 'waiting' ? 'scheduled' : state, tone: skipped && 'doubtful', details: [skipNote] }
+
+  const tone = skipped || warning ? 'doubtful' : undefined
+  return { text: state === 'waiting' ? 'scheduled' : state, tone, details: [skipNote, warning] }
 }
 
 export function lastRunStatus(runs: Runs | undefined, now: number): Status {

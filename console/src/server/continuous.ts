@@ -25,6 +25,8 @@ export interface Runs {
   /** The number of failures since the last completed run. A run whose points were rejected only sets `last_error`. */
   failures?: number
   last_error?: string | null
+  /** For example, that the source's retention policy is too short for the query's intervals. */
+  warning?: string
   /** Missed intervals that were too old to be computed automatically. */
   left_out?: { from: string; to: string }
 }

@@ -74,7 +74,7 @@ export async function deleting_a_dashboard_revokes_its_ticked_displays_but_not_t
   }
 }
 
-export const measurement_is_renamed_in_a_form_that_says_what_stops_working = (browser, node) =>
+export const measurement_and_database_are_renamed_in_a_form_that_says_what_stops_working = (browser, node) =>
   withPoint(browser, node, async (page) => {
     const name = 'air "inside"'
     await go(page, 'schema', { db: DB, measurement: 'm' })
@@ -88,6 +88,18 @@ export const measurement_is_renamed_in_a_form_that_says_what_stops_working = (br
     await page.getByRole('heading', { name }).waitFor()
     await page.getByRole('link', { name }).waitFor()
     deepEqual(await queryRows(node, `SHOW MEASUREMENTS ON ${quote(DB)}`), [[name]])
+
+    for (const database of [`${DB} 2`, DB]) {
+      await button(page, 'Rename database…').click()
+      await field(page, 'New name').fill(database)
+      await submit(page, 'Rename database')
+      await page
+        .getByRole('combobox', { name: 'Database' })
+        .locator('option:checked')
+        .getByText(database, { exact: true })
+        .waitFor({ state: 'attached' })
+      deepEqual(await queryRows(node, `SHOW MEASUREMENTS ON ${quote(database)}`), [[name]])
+    }
   })
 
 export const alert_is_created_once_if_the_first_response_was_lost = (browser, node) =>
