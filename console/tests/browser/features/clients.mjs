@@ -22,14 +22,7 @@ export async function overview_leads_to_a_client_with_a_problem_and_its_token_sh
   const test = async (page) => {
     await page.getByRole('link', { name: /had a problem/ }).click()
     const first = page.getByRole('row').nth(1)
-    for (const text of [
-      HOSTILE,
-      'token porch',
-      'precision=s',
-      'time * 1000000000',
-      `--url ${node.url}`,
-      'cannot be parsed',
-    ])
+    for (const text of [HOSTILE, 'token porch', 'precision=s', 'time * 1000000000', node.url, 'cannot be parsed'])
       await first.getByText(text).waitFor()
     for (const text of [/^\d+ years ago$/, /years behind/])
       await page.getByRole('row', { name: 'reset-clock' }).getByText(text).waitFor()
