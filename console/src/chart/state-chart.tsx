@@ -4,7 +4,7 @@ import { useMemo, useState } from 'preact/hooks'
 import { counted } from '../format'
 import type { StateRow, States } from '../result/states'
 import { useShared } from '../shared'
-import { zone as chosenZone, wallClock } from '../time/zone'
+import { zone as chosenZone, DAY_MS, MINUTE_MS, wallClock } from '../time/zone'
 import { useMedia } from './charts'
 import { lineColour, type TimeAxis } from './plot'
 
@@ -28,11 +28,12 @@ interface Bar {
 function barsOf({ changes }: StateRow, from: number, to: number, end: number): Bar[] {
   const x = (time: number): number => (WIDTH * (time - from)) / (to - from)
 
-  return changes.map(({ time, value }, index) => {
+  const bars = changes.map(({ time, value }, index) => {
     const next = changes[index + 1]?.time ?? end
-    const left = Math.min(x(time), WIDTH - MIN_BAR_WIDTH)
+    const left = Math.min(Math.max(x(time), 0), WIDTH - MIN_BAR_WIDTH)
     return { value, from: time, to: next, left, width: Math.max(x(next) - left, MIN_BAR_WIDTH) }
   })
+  return bars.filter((bar) => bar.from >= from || bar.to > from)
 }
 
 interface TrackProps {
@@ -88,40 +89,47 @@ function coloursOf(values: string[], isDark: boolean): Map<string, string> {
   ])
 }
 
-export function StateChart({
-  states,
-  span,
-  knownUntil,
-}: { states: States } & Pick<TimeAxis, 'span' | 'knownUntil'>): JSX.Element {
+interface Props extends Pick<TimeAxis, 'span' | 'knownUntil'> {
+  states: States
+  /** Whether points before the span only give the states with which it begins. */
+  startsWithSpan?: boolean
+}
+
+export function StateChart({ states, span, startsWithSpan, knownUntil }: Props): JSX.Element {
   const zone = useShared(chosenZone)
   const isDark = useMedia('(prefers-color-scheme: dark)')
   const colours = useMemo(() => coloursOf(states.values, isDark), [states, isDark])
   const [pointed, setPointed] = useState<Bar>()
 
   const end = Math.max(states.to, knownUntil ?? states.to)
-  const from = Math.min(states.from, span?.from ?? states.from)
+  const from = span && startsWithSpan ? span.from : Math.min(states.from, span?.from ?? states.from)
   const to = Math.max(end, span?.to ?? end, from + MIN_SPAN_MS)
   const clock = (time: number): string => wallClock(time, zone).replace(/(:00)?\.\d+$/, '')
+  const endText = (time: number): string => clock(to - from < DAY_MS ? time : time - (time % MINUTE_MS))
 
   // The rows may have thousands of bars, and must not be drawn again at each move of the pointer.
   const rows = useMemo(
     () =>
       states.rows.map((row) => (
         <div key={row} class="state-row">
-          {row.label && <small>{row.label}</small>}
+          <small title={row.label}>{row.label}</small>
           <Track label={row.label} bars={barsOf(row, from, to, end)} colours={colours} onPoint={setPointed} />
         </div>
       )),
     [states, colours, from, to, end],
   )
 
+  // Many rows scroll in a cell, which needs the keyboard focus.
+  const focus = { tabIndex: 0 }
   return (
     <div class="states" onPointerLeave={({ pointerType }) => pointerType !== 'touch' && setPointed(undefined)}>
-      {rows}
-      <p class="state-ends">
-        <span>{clock(from)}</span>
-        <span>{clock(to)}</span>
-      </p>
+      <div class="state-rows" style={{ '--rows': rows.length }} {...focus}>
+        {rows}
+        <p class="state-ends">
+          <span>{endText(from)}</span>
+          <span>{endText(to)}</span>
+        </p>
+      </div>
       <p class="state-legend">
         {[...colours].map(([value, colour]) => (
           <span key={value} style={{ '--colour': colour }}>

@@ -3,9 +3,11 @@ import type { JSX } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { rangeOf, rangeText } from '../influxql/range'
 import { useShared } from '../shared'
+import { isKnownZone } from '../time/calendar'
 import { zone } from '../time/zone'
 import { choose, chosenLabels, chosenRange, queryLink, useKeptGuesses, withOpening } from './address'
 import { Cell, placeStyle, requestsOf } from './cell'
+import { withKind } from './cell-editor/edits'
 import { type CellEdits, CellMenu } from './cell-menu'
 import { Controls, VariableNotices } from './controls'
 import { RenameDialog } from './dialogs'
@@ -74,7 +76,7 @@ export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: P
     onEdit?.(cells.map((cell, at) => (at === index ? { ...cell, ...options } : cell)))
   const editsOf = (index: number, cell: CellModel): CellEdits => ({
     canMove: (move) => moved(cells, index, move) !== undefined,
-    change: (options) => change(index, options),
+    changeKind: (kind) => change(index, withKind(cells[index] ?? {}, { kind })),
     openEditor: () => onOpenEditor(index),
     duplicate: () => {
       setMenu(undefined)
@@ -114,6 +116,11 @@ export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: P
       <VariableNotices variables={variables.resolved} />
       {parameters.range && !rangeOf(parameters.range) && (
         <p class="note lead">“{parameters.range}” is not a time range, so the last hour is shown.</p>
+      )}
+      {'period' in range && parameters.zone && !isKnownZone(parameters.zone) && (
+        <p class="note lead">
+          This browser does not know the time zone “{parameters.zone}”, so {range.timeZone} is used.
+        </p>
       )}
       {cells.length === 0 && (
         <p class="empty">This dashboard has no cells.{onEdit && ' Click “New cell” to add one.'}</p>

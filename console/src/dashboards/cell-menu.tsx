@@ -2,7 +2,6 @@
 import type { JSX } from 'preact'
 import { useLayoutEffect, useRef } from 'preact/hooks'
 import { px } from '../format'
-import type { DashboardCell } from './document'
 import { type CellModel, cellName, KINDS } from './model'
 import type { Move } from './layout'
 import { Note } from './views/note'
@@ -20,7 +19,7 @@ const SCREEN_MARGIN_PX = 8
 export interface CellEdits {
   canMove(move: Move): boolean
   move(move: Move): void
-  change(options: DashboardCell): void
+  changeKind(kind: string): void
   rename(): void
   openEditor(): void
   duplicate(): void
@@ -55,7 +54,7 @@ function KindSelect({ cell, edits }: { cell: CellModel; edits: CellEdits }): JSX
   return (
     <label class="choose">
       <span>Kind</span>
-      <select value={kind ?? undrawnKind} onChange={(event) => edits.change({ kind: event.currentTarget.value })}>
+      <select value={kind ?? undrawnKind} onChange={(event) => edits.changeKind(event.currentTarget.value)}>
         {undrawnKind !== undefined && <option value={undrawnKind}>{undrawnKind}</option>}
         {Object.entries(KINDS)
           .filter(([value]) => value !== 'Markdown')
@@ -112,22 +111,25 @@ export function CellMenu({ cell, opener, queryLinks, edits, onEnlarge, onClose }
     const menu = element.current
     if (!menu) return undefined
 
-    menu.showPopover()
     placeBelow(menu, opener)
     menu.querySelector<HTMLElement>('a, button')?.focus()
     return () => queueMicrotask(() => document.activeElement === document.body && opener.focus({ preventScroll: true }))
   }, [opener])
 
+  // Old tablets have no popovers, which would do this by themselves.
+  useLayoutEffect(() => {
+    const listening = new AbortController()
+    const { signal } = listening
+    const isOutside = ({ target }: Event): boolean => !element.current?.contains(target as Node)
+
+    addEventListener('pointerdown', (event) => isOutside(event) && onClose(), { signal })
+    addEventListener('keydown', ({ key }) => key === 'Escape' && onClose(), { signal })
+    return () => listening.abort()
+  }, [onClose])
+
   const note = cell.kind === 'Markdown' || cell.showsNoteIfEmpty ? '' : cell.note
   return (
-    <div
-      ref={element}
-      popover="auto"
-      class="cell-menu"
-      role="dialog"
-      aria-label={`Menu of ${cellName(cell)}`}
-      onToggle={(event) => event.newState === 'closed' && onClose()}
-    >
+    <div ref={element} class="cell-menu" role="dialog" aria-label={`Menu of ${cellName(cell)}`}>
       {queryLinks.map((href, index) => (
         <a key={href} class="button" href={href}>
           {queryLinks.length > 1 ? `Open query ${index + 1} in Query` : 'Open in Query'}

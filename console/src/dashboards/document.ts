@@ -24,6 +24,8 @@ export interface Variable {
   selected?: unknown
   /** The tag whose values the query lists, if the console has written it. */
   tagSource?: unknown
+  /** The names that it had before it was renamed in the console, the latest first. */
+  formerNames?: unknown
 }
 
 export interface Dashboard {
@@ -50,5 +52,7 @@ export const asRecord = (value: unknown): Record<string, unknown> =>
   typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Record<string, unknown>) : {}
 
 export const asRecords = (value: unknown): Record<string, unknown>[] => asList(value).map(asRecord)
+
+export const isSame = (a: unknown, b: unknown): boolean => JSON.stringify(a) === JSON.stringify(b)
 
 export const isFlux = ({ language = 'flux' }: CellQuery): boolean => language === 'flux'

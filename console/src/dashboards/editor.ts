@@ -1,4 +1,5 @@
 /** An open dashboard with the user's edits. Each edit is saved at once, and is kept on the page until that succeeds. */
+import { draftOf } from '../drafts'
 import { hasStatus } from '../server/request'
 import { Shared } from '../shared'
 import type { Dashboard } from './document'
@@ -10,6 +11,8 @@ export interface EditorState {
   /** Whether the node has yet to accept an edit. */
   hasEdits: boolean
   saveError?: Error
+  /** Why the edits could not be saved as a copy. */
+  copyError?: Error
 }
 
 export class DashboardEditor {
@@ -19,8 +22,10 @@ export class DashboardEditor {
   private isSaving = false
 
   constructor(private readonly id: string) {
-    // The browser asks before a reload loses an edit.
-    const ask = (event: Event): void => event.preventDefault()
+    // The browser asks before a reload loses an edit, unless signing out has discarded it already.
+    const ask = (event: Event): void => {
+      if (editorDraft(id).value === this) event.preventDefault()
+    }
     this.state.listen(() => {
       if (this.state.value.hasEdits) addEventListener('beforeunload', ask)
       else removeEventListener('beforeunload', ask)
@@ -88,11 +93,17 @@ export class DashboardEditor {
       this.state.value = { hasEdits: false }
       return copy.id
     } catch (error) {
-      this.update({ saveError: error as Error })
+      this.update({ copyError: error as Error })
       return undefined
     }
   }
 }
+
+/** Keeps the editor of a dashboard during a visit to another page. */
+export const editorDraft = (id: string): Shared<DashboardEditor | undefined> =>
+  draftOf<DashboardEditor>(`dashboard ${id}`, ({ state: { value } }) =>
+    value.hasEdits ? `The dashboard “${value.dashboard?.name}”` : undefined,
+  )
 
 /** Whether somebody else has changed or deleted the dashboard, so that saving again cannot succeed. */
 export const isOvertaken = (error: Error): boolean => hasStatus(error, 409) || hasStatus(error, 404)

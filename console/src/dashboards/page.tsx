@@ -16,8 +16,8 @@ import { type CellDraft, hasChanges, withDraft } from './cell-editor/draft'
 import { CellEditor } from './cell-editor/page'
 import { DeleteDialog, RenameDialog } from './dialogs'
 import { type Dashboard, isFlux } from './document'
-import { queriesOf, readCell } from './model'
-import { DashboardEditor, isOvertaken } from './editor'
+import { cellName, queriesOf, readCell } from './model'
+import { DashboardEditor, editorDraft, isOvertaken } from './editor'
 import { blankCell } from './new-cell'
 import { downloadTemplate } from './store'
 import { VariablesDialog } from './variables-dialog'
@@ -25,7 +25,7 @@ import { VariablesDialog } from './variables-dialog'
 /** An editor with unsaved edits outlives a visit to another page. Any other starts from the stored dashboard. */
 function useEditor(id: string): DashboardEditor {
   const editor = useMemo(() => {
-    const draft = draftOf<DashboardEditor>(`dashboard ${id}`)
+    const draft = editorDraft(id)
     if (!draft.value?.state.value.hasEdits) draft.value = new DashboardEditor(id)
     return draft.value
   }, [id])
@@ -35,6 +35,7 @@ function useEditor(id: string): DashboardEditor {
 }
 
 function UnsavedEdits({ editor, error }: { editor: DashboardEditor; error: Error }): JSX.Element {
+  const { copyError } = useShared(editor.state)
   const saveAsCopy = async (): Promise<void> => {
     const id = await editor.saveAsCopy()
     if (id) go('dashboards', { id })
@@ -44,6 +45,7 @@ function UnsavedEdits({ editor, error }: { editor: DashboardEditor; error: Error
   return (
     <div class="problem unsaved-edits" role="alert">
       <p>Your changes are not saved. {isOvertaken(error) ? overtaken : error.message}</p>
+      {copyError && <p>{copyError.message}</p>}
       <p class="tools">
         {isOvertaken(error) ? (
           <button type="button" onClick={saveAsCopy}>
@@ -87,7 +89,11 @@ function OpeningButton({ dashboard, editor, parameters }: OpenProps): JSX.Elemen
 /** Shows the dashboard, or the editor of one of its cells. */
 function OpenDashboard({ dashboard, editor, parameters }: OpenProps): JSX.Element {
   const key = `cell of dashboard ${dashboard.id}`
-  const [draft, setDraft] = useDraft<CellDraft | undefined>(key, undefined)
+  const [draft, setDraft] = useDraft<CellDraft | undefined>(key, undefined, (kept) =>
+    kept && hasChanges(kept)
+      ? `The cell “${cellName(readCell(kept.edited))}” of the dashboard “${dashboard.name}”`
+      : undefined,
+  )
 
   // The browser's Back button cannot be made to ask, so a draft with changes waits for the user's return.
   useEffect(
@@ -126,13 +132,54 @@ function OpenDashboard({ dashboard, editor, parameters }: OpenProps): JSX.Elemen
   )
 }
 
-function Overview(props: OpenProps & { onOpenEditor(index?: number): void }): JSX.Element {
-  const { dashboard, editor, parameters, onOpenEditor } = props
-  const { saveError, hasEdits } = useShared(editor.state)
-  const canEdit = dashboard.canWrite
+type DialogName = 'display' | 'variables' | 'rename' | 'delete'
+
+interface OverviewProps extends OpenProps {
+  onOpenEditor(index?: number): void
+}
+
+function Actions(props: OverviewProps & { onDownload(): void; onDialog(name: DialogName): void }): JSX.Element {
+  const { dashboard, editor, parameters, onOpenEditor, onDownload, onDialog } = props
+  const { hasEdits } = useShared(editor.state)
   const mayShowOnDisplay = useMayShowOnDisplay()
-  const [dialog, setDialog] = useState<'display' | 'variables' | 'rename' | 'delete'>()
+
+  return (
+    <div class="foldable">
+      <button type="button" disabled={hasEdits} onClick={onDownload}>
+        Download
+      </button>
+      {mayShowOnDisplay && (
+        <button type="button" onClick={() => onDialog('display')}>
+          Show on a display…
+        </button>
+      )}
+      {dashboard.canWrite && (
+        <>
+          <button type="button" onClick={() => onOpenEditor()}>
+            New cell
+          </button>
+          <button type="button" onClick={() => onDialog('variables')}>
+            Variables…
+          </button>
+          <OpeningButton dashboard={dashboard} editor={editor} parameters={parameters} />
+          <button type="button" onClick={() => onDialog('rename')}>
+            Rename…
+          </button>
+          <button type="button" onClick={() => onDialog('delete')}>
+            Delete…
+          </button>
+        </>
+      )}
+    </div>
+  )
+}
+
+function Overview(props: OverviewProps): JSX.Element {
+  const { dashboard, editor, parameters, onOpenEditor } = props
+  const { saveError } = useShared(editor.state)
+  const [dialog, setDialog] = useState<DialogName>()
   const [download, setDownload] = useState<{ error?: Error }>()
+  const [isFolded, setFolded] = useState(true)
 
   const closeDialog = (): void => setDialog(undefined)
   const startDownload = (): Promise<void> =>
@@ -142,70 +189,47 @@ function Overview(props: OpenProps & { onOpenEditor(index?: number): void }): JS
     )
   const tools = (
     <>
-      <button type="button" disabled={hasEdits} onClick={startDownload}>
-        Download
+      <button type="button" class="unfold" aria-expanded={!isFolded} onClick={() => setFolded(!isFolded)}>
+        Options
       </button>
-      {mayShowOnDisplay && (
-        <button type="button" onClick={() => setDialog('display')}>
-          Show on a display…
-        </button>
-      )}
-      {canEdit && (
-        <>
-          <button type="button" onClick={() => onOpenEditor()}>
-            New cell
-          </button>
-          <button type="button" onClick={() => setDialog('variables')}>
-            Variables…
-          </button>
-          <OpeningButton dashboard={dashboard} editor={editor} parameters={parameters} />
-          <button type="button" onClick={() => setDialog('rename')}>
-            Rename…
-          </button>
-          <button type="button" onClick={() => setDialog('delete')}>
-            Delete…
-          </button>
-        </>
-      )}
+      <Actions {...props} onDownload={startDownload} onDialog={setDialog} />
     </>
   )
 
   return (
-    <Page title={dashboard.name} tools={tools}>
-      {dashboard.description && <p class="note lead dashboard-description">{dashboard.description}</p>}
-      {saveError && <UnsavedEdits editor={editor} error={saveError} />}
-      <Problem error={download?.error} />
-      {download && !download.error && !dashboard.charts.map(readCell).flatMap(queriesOf).every(isFlux) && (
-        <p class="note lead" role="status">
-          The file has cells in InfluxQL or SQL. HyperbyteDB can import them, but InfluxDB cannot run them.
-        </p>
-      )}
-      <Board
-        dashboard={dashboard}
-        parameters={parameters}
-        onOpenEditor={onOpenEditor}
-        onEdit={canEdit ? (charts) => editor.edit({ charts }) : undefined}
-      />
-      {dialog === 'display' && <DisplayDialog dashboard={dashboard} parameters={parameters} onClose={closeDialog} />}
-      {dialog === 'variables' && (
-        <VariablesDialog
-          variables={dashboard.variables}
-          onChange={(variables) => editor.edit({ variables })}
-          onClose={closeDialog}
+    <div class={isFolded ? 'folding folded' : 'folding'}>
+      <Page title={dashboard.name} tools={tools}>
+        {dashboard.description && <p class="note lead dashboard-description">{dashboard.description}</p>}
+        {saveError && <UnsavedEdits editor={editor} error={saveError} />}
+        <Problem error={download?.error} />
+        {download && !download.error && !dashboard.charts.map(readCell).flatMap(queriesOf).every(isFlux) && (
+          <p class="note lead" role="status">
+            The file has cells in InfluxQL or SQL. HyperbyteDB can import them, but InfluxDB cannot run them.
+          </p>
+        )}
+        <Board
+          dashboard={dashboard}
+          parameters={parameters}
+          onOpenEditor={onOpenEditor}
+          onEdit={dashboard.canWrite ? (charts) => editor.edit({ charts }) : undefined}
         />
-      )}
-      {dialog === 'rename' && (
-        <RenameDialog
-          title="Rename the dashboard"
-          name={dashboard.name}
-          onRename={(name) => editor.edit({ name })}
-          onClose={closeDialog}
-        />
-      )}
-      {dialog === 'delete' && (
-        <DeleteDialog dashboard={dashboard} onDeleted={() => go('dashboards')} onClose={closeDialog} />
-      )}
-    </Page>
+        {dialog === 'display' && <DisplayDialog dashboard={dashboard} parameters={parameters} onClose={closeDialog} />}
+        {dialog === 'variables' && (
+          <VariablesDialog dashboard={dashboard} onChange={(change) => editor.edit(change)} onClose={closeDialog} />
+        )}
+        {dialog === 'rename' && (
+          <RenameDialog
+            title="Rename the dashboard"
+            name={dashboard.name}
+            onRename={(name) => editor.edit({ name })}
+            onClose={closeDialog}
+          />
+        )}
+        {dialog === 'delete' && (
+          <DeleteDialog dashboard={dashboard} onDeleted={() => go('dashboards')} onClose={closeDialog} />
+        )}
+      </Page>
+    </div>
   )
 }
 

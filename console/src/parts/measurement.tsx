@@ -9,6 +9,7 @@ import { policiesWith } from '../server/policies'
 import { fields, tags, tagValues } from '../server/schema'
 import { List, Loading } from './list'
 import { Problem } from './problem'
+import { RenameDialog } from './rename-dialog'
 import { StatementDialog } from './statement-form'
 
 const MAX_TAG_VALUES = 12
@@ -108,13 +109,14 @@ function Fields({ db, rp, measurement }: Address): JSX.Element {
   )
 }
 
-function Tools({ address, onDropped }: { address: Address; onDropped(): void }): JSX.Element {
+function Tools({ address, onChanged }: { address: Address; onChanged(): void }): JSX.Element {
   const { db, measurement } = address
   const { isAdmin } = useAccess()
   const mayAlter = useMayAlter(db)
   const [isDropping, setDropping] = useState(false)
+  const [isRenaming, setRenaming] = useState(false)
   const finish = (): void => {
-    onDropped()
+    onChanged()
     go('schema', { db })
   }
   return (
@@ -123,14 +125,26 @@ function Tools({ address, onDropped }: { address: Address; onDropped(): void }):
         Explore
       </a>
       {mayAlter && (
-        <a class="button" href={link('query', { db, q: alter(measurement, 'RENAME TO "name"') })}>
+        <button type="button" onClick={() => setRenaming(true)}>
           Rename measurement…
-        </a>
+        </button>
       )}
       {isAdmin && (
         <button type="button" onClick={() => setDropping(true)}>
           Drop measurement…
         </button>
+      )}
+      {isRenaming && (
+        <RenameDialog
+          kind="measurement"
+          database={address.db}
+          oldName={address.measurement}
+          onRenamed={(measurement) => {
+            onChanged()
+            go('schema', { ...address, measurement })
+          }}
+          onClose={() => setRenaming(false)}
+        />
       )}
       {isDropping && (
         <StatementDialog
@@ -151,11 +165,12 @@ interface Props {
   name: string
   /** If it is missing, the first policy that has the measurement is shown. */
   policy?: string
-  onDropped(): void
+  /** Called when the measurement has been renamed or dropped. */
+  onChanged(): void
 }
 
 /** The tags and fields of a measurement in one retention policy. Its props must not change. */
-export function Measurement({ database: db, name, policy, onDropped }: Props): JSX.Element {
+export function Measurement({ database: db, name, policy, onChanged }: Props): JSX.Element {
   const { value: found, error } = useLoaded('policies', (signal) => policiesWith(db, name, signal))
   const policies = found?.map((match) => match.policy.name)
   if (error) return <Problem error={error} />
@@ -176,7 +191,7 @@ export function Measurement({ database: db, name, policy, onDropped }: Props): J
           {name}
           <small>Retention policy: {rp}</small>
         </h2>
-        <Tools address={address} onDropped={onDropped} />
+        <Tools address={address} onChanged={onChanged} />
       </header>
       <h3>Tags</h3>
       <Tags {...address} />
