@@ -536,7 +536,7 @@ tests:
       - {series: "hyperbytedb_listener_losses_total{namespace='trouble-3',instance='a',protocol='udp',address='u'}", values: "0+1x40"}
       # A single mistake.
       - {series: "hyperbytedb_ingestion_points_dropped_total{namespace='quiet-1',instance='a'}", values: "0x16 5000x20"}
-      # Healthy senders of NaN.
+      # Healthy senders of exemplars and NaN.
       - {series: "hyperbytedb_http_writes_failed_total{namespace='quiet-2',instance='a',cause='unsupported_values'}", values: "0+1x40"}
       - {series: "hyperbytedb_listener_points_dropped_total{namespace='quiet-2',instance='a',protocol='graphite',address='g'}", values: "0+1x40"}
       - {series: "hyperbytedb_listener_losses_total{namespace='quiet-2',instance='a',protocol='graphite',address='g'}", values: "0x40"}

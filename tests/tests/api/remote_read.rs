@@ -20,7 +20,7 @@ const VALUES: [&str; 4] = ["", "/users/{id}", "<a>", "disk_free"];
 /// InfluxQL has meanings of its own for all but the first.
 const LABELS: [&str; 3] = ["uri", "_name", "_tagKey"];
 
-fn read(client: &Client, matchers: &[Matcher]) -> Reply {
+pub fn read(client: &Client, matchers: &[Matcher]) -> Reply {
     let mut query = vec![1 << 3, 0, 2 << 3, 100];
     for (kind, label, value) in matchers {
         let fields = [

@@ -17,7 +17,7 @@ const V2_HEADERS: [(&str, &str); 3] = [
     ("Content-Encoding", "snappy"),
     ("X-Prometheus-Remote-Write-Version", "2.0.0"),
 ];
-const STALE_MARKER: f64 = f64::from_bits(0x7ff0_0000_0000_0002);
+pub const STALE_MARKER: f64 = f64::from_bits(0x7ff0_0000_0000_0002);
 
 /// The symbols of all version 2.0 requests, and labels that refer to them.
 const SYMBOLS: [&str; 8] = ["", "__name__", "up", "text", "job", "a", "b", "time"];
@@ -90,22 +90,21 @@ fn v2_status_and_counts_match_what_is_stored() {
     let mut time_ms = now_ms;
     for _ in 0..120 {
         let (mut series, mut causes) = (Vec::new(), Vec::new());
-        let (mut valid, mut stale_samples, mut stale_histograms) = (0, 0, 0);
+        let (mut valid, mut special, mut stale_histograms) = (0, 0, 0);
         for _ in 0..rng.between(1, 5) {
             time_ms += 1;
             let (labels, element, cause) = match rng.below(20) {
-                0 => (UP, sample(f64::NAN, time_ms), "NaN"),
-                1 => (UP, sample(f64::NEG_INFINITY, time_ms), "infinity"),
+                0 | 1 | 8..=11 => {
+                    special += 1;
+                    let value = [STALE_MARKER, f64::NAN, f64::NEG_INFINITY][rng.below(3)];
+                    (UP, sample(value, time_ms), "")
+                }
                 2 => (UP, sample(1.0, u64::MAX / 4), "2262"),
                 3 => (UP, sample(1.0, 1), "beyond retention policy"),
                 4 => (TEXT, sample(1.0, now_ms), "field type conflict"),
                 5 => (UP, histogram(1.0), "native histogram"),
                 6 => (UP, exemplar(), "exemplar"),
                 7 => (INVALID_LABELS[rng.below(3)], sample(1.0, time_ms), "label"),
-                8..=11 => {
-                    stale_samples += 1;
-                    (UP, sample(STALE_MARKER, time_ms), "")
-                }
                 13 => (WITH_TIME, sample(1.0, time_ms), "named time"),
                 12 => {
                     stale_histograms += 1;
@@ -122,7 +121,7 @@ fn v2_status_and_counts_match_what_is_stored() {
         let stored_before = stored_samples(client);
         let reply = post(client, &V2_HEADERS, &v2_body(&series));
         let status = if causes.is_empty() { 204 } else { 400 };
-        let counts = [valid + stale_samples, stale_histograms, 0];
+        let counts = [valid + special, stale_histograms, 0];
         assert_eq!(outcome(&reply), (status, counts), "{}", reply.text());
         assert_eq!(stored_samples(client) - stored_before, valid);
         for cause in causes {
@@ -139,7 +138,7 @@ fn v2_request_that_lacks_only_unsupported_values_is_not_counted_as_the_clients_f
     client.run("CREATE DATABASE db");
     client.write("db", "text value=\"s\" 1");
 
-    let unsupported = [sample(f64::NAN, 1), histogram(1.0), exemplar()].concat();
+    let unsupported = [histogram(1.0), exemplar()].concat();
     for other_series in [UP, WITH_TIME, TEXT] {
         let body = v2_body(&[(UP, unsupported.clone()), (other_series, sample(1.0, 2))]);
         assert_eq!(post(client, &V2_HEADERS, &body).status, 400);
@@ -211,7 +210,7 @@ fn unsupported_content_gets_415_and_stores_nothing() {
 }
 
 #[test]
-fn v1_accepts_careless_headers_and_skips_nan_as_influxdb_does() {
+fn v1_accepts_careless_headers_and_nan_as_influxdb_does() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();

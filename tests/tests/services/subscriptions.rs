@@ -259,3 +259,25 @@ fn destination_with_a_body_limit_loses_only_the_points_that_exceed_it() {
         client.rows("d", "SELECT text FROM m WHERE fits = true")
     );
 }
+
+#[test]
+fn subscriber_gets_no_special_samples_and_none_counts_as_lost() {
+    let destination = Sandbox::new();
+    let far = destination.start();
+    far.client().run("CREATE DATABASE d");
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    subscribe(client, "s", "ALL", &[far.url()]);
+
+    client.write("d", "m __special__=0i 1");
+    client.write("d", "m __special__=1i 2\nm __special__=1i,value=5 3");
+
+    let rows = wait::until("the value has arrived", TIMEOUT, || {
+        let rows = far.client().rows("d", "SELECT value, __special__ FROM m");
+        rows.iter().any(|row| row[0] == 3).then_some(rows)
+    });
+    assert_eq!(json!(rows), json!([[3, 5, null]]));
+    assert_eq!(logged_losses(&sandbox), 0);
+}

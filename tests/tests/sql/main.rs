@@ -24,6 +24,7 @@ mod random;
 mod reads;
 mod request;
 mod scans;
+mod special_samples;
 mod standard;
 mod timestamps;
 mod zone_rules;

@@ -369,9 +369,9 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | Data | Stored | Response in 1.0 | Response in 2.0 |\n\
         |---|---|---|---|\n\
         | Sample with a finite value | yes | 204 | 204; counted as written |\n\
-        | Stale marker | no | 204 | 204; counted as written |\n\
+        | [Stale marker, NaN, infinity](clients.md#stale-markers-nan-and-infinity) | yes | 204 | 204; counted as written |\n\
         | Metadata, start timestamp | no | 204 | 204 |\n\
-        | NaN, infinity, a time outside the years 1677 to 2262 | no | 204 | 400 |\n\
+        | A time outside the years 1677 to 2262 | no | 204 | 400 |\n\
         | Native histogram, exemplar | no | 204 | 400 |\n\
         | Expired sample, type conflict, too many series, a label named `time` | no | 400 | 400 |\n\n\
         After a 400, the other samples of the request are stored. After a 5xx, a request can safely be repeated. \
@@ -384,9 +384,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         duty: Some(Duty::ReadPoints),
         counter: Some(|statistics| &statistics.prometheus_reads),
         description: "Answers the remote read requests of [Prometheus](clients.md#prometheus) from the database named by `db`. It \
-        also returns the field `value` of points from line protocol, with the measurement as `__name__`. Since stale \
-        markers are not stored, a series that has ended shows for Prometheus's lookback period, five minutes by \
-        default.",
+        also returns the field `value` of points from line protocol, with the measurement as `__name__`.",
         ..Route::new("/api/v1/prom/read", "POST", RouteAction::PrometheusRead)
     },
     Route {

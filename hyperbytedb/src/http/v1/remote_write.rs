@@ -1,6 +1,6 @@
 //! `POST /api/v1/prom/write`: Prometheus remote write 1.0 and 2.0.
 //!
-//! Version 1.0 behaves as in InfluxDB: values that cannot be represented are skipped, and the response is 204. Version
+//! Version 1.0 answers as InfluxDB does: values that cannot be stored are skipped, and the response is 204. Version
 //! 2.0 follows its specification: the response counts what was written, and is 400 if anything was not. Senders do not
 //! repeat a request after a 400, so the rest of its samples are stored exactly as in 1.0.
 
@@ -138,7 +138,7 @@ fn v2_response(
         refusal
     };
     let headers = response.headers_mut();
-    headers.insert(SAMPLES_WRITTEN, (stored + skipped.stale_samples).into());
+    headers.insert(SAMPLES_WRITTEN, stored.into());
     headers.insert(HISTOGRAMS_WRITTEN, skipped.stale_histograms.into());
     Ok(response)
 }

@@ -104,7 +104,7 @@ impl BucketReader<'_> {
                 let fields = self.schema.fields_in(
                     &table.name,
                     table.time,
-                    FieldSelection::All,
+                    FieldSelection::Listed,
                     self.context,
                 )?;
                 names.extend(fields.into_iter().map(|(name, _)| name));

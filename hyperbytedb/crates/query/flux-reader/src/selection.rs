@@ -134,7 +134,7 @@ impl BucketReader<'_> {
         let names = named_values(&predicate, FIELD);
         let selection = names
             .as_ref()
-            .map_or(FieldSelection::All, FieldSelection::Named);
+            .map_or(FieldSelection::Listed, FieldSelection::Named);
         let Some(columns) = self.columns(&name, time, selection)? else {
             return Ok(None);
         };

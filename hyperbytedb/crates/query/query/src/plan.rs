@@ -190,7 +190,8 @@ impl Planner<'_> {
         let field_names = fields::referenced_names(&statement, condition.as_ref());
         let selection = match &field_names {
             Some(names) if !self.needs_all_fields => FieldSelection::Named(names),
-            _ => FieldSelection::All,
+            _ if fields::names_special_field(&statement, condition.as_ref()) => FieldSelection::All,
+            _ => FieldSelection::Listed,
         };
         let mut sources = self.resolve_sources(&select.sources, selection)?;
         let following_feature = statement.following_feature();

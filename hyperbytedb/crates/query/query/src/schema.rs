@@ -113,9 +113,9 @@ pub trait SchemaView: Send + Sync {
     fn check_complete(&self, _table: &TableName) -> Result<(), QueryError> {
         Ok(())
     }
-    /// All fields with every type in which they still have values, sorted.
+    /// The [listed](FieldSelection::Listed) fields with every type in which they still have values, sorted.
     fn field_types(&self, table: &TableName) -> Vec<(String, FieldType)> {
-        self.table(table, FieldSelection::All)
+        self.table(table, FieldSelection::Listed)
             .map_or(Vec::new(), |info| info.fields)
     }
     /// The selected fields with values in a shard group that overlaps `time`. InfluxDB expands wildcards only to these.

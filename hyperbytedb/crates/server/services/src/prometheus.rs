@@ -1,5 +1,6 @@
 //! Prometheus remote write and remote read, with Snappy-compressed protocol buffers. The metric name becomes the
-//! measurement, the sample value the field `value`, and labels become tags.
+//! measurement, the sample value the field `value`, and labels become tags. [`points::special`] describes the samples
+//! that are no finite numbers.
 
 mod matcher;
 mod messages;
@@ -20,9 +21,7 @@ pub use skipped::SkippedData;
 pub use write::{RemoteWriteVersion, decode_write};
 
 /// The label that holds the metric name.
-const NAME_LABEL: &str = "__name__";
-/// The field that holds the sample value.
-const VALUE_FIELD: &str = "value";
+const NAME_LABEL: &str = points::special::NAME_TAG;
 
 /// The reason why a Prometheus request was refused.
 #[derive(Debug, thiserror::Error)]

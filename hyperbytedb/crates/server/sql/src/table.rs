@@ -5,7 +5,7 @@ use points::FieldType;
 use query::read::TableColumn;
 use query::scan::FieldRef;
 use sql_protocol::ColumnType;
-use storage::{Engine, Table};
+use storage::{Engine, FieldSelection, Table};
 
 /// A column of a measurement, and its name in SQL.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -37,13 +37,13 @@ impl SqlColumn {
 /// anywhere. Values of any other additional type get a column such as `level_string`, so that none is hidden.
 #[must_use]
 pub fn table_columns(storage: &Engine, table: &Table) -> Vec<SqlColumn> {
-    let fields = table.fields();
+    let fields = table.selected_fields(FieldSelection::Listed);
     let mut other_types = table.other_types();
     other_types.retain(|field| !is_read_as_float(field, &fields));
     list_columns(&storage.tag_keys(table), &fields, other_types)
 }
 
-/// Like [`table_columns`], but integers that are read as floats have a column of their own too.
+/// Like [`table_columns`], but for an export: `__special__` and integers that are read as floats have columns too.
 #[must_use]
 pub fn columns_of_all_types(storage: &Engine, table: &Table) -> Vec<SqlColumn> {
     list_columns(

@@ -71,6 +71,12 @@ impl Link {
         self.destination.as_ref()?.downstream_buckets.as_ref()
     }
 
+    /// Returns true if the last success has named the receiving bucket, which no other product does.
+    pub fn leads_to_hyperbytedb(&self) -> bool {
+        self.downstream_buckets()
+            .is_some_and(|buckets| !buckets.is_empty())
+    }
+
     /// Returns true if lines were sent since the last call that the destination may yet store.
     pub fn take_unconfirmed(&mut self) -> bool {
         let destination = self.destination.as_mut();

@@ -91,16 +91,27 @@ impl Outbox {
         self.lines.shrink_to_fit();
     }
 
-    /// Adds a point of the measurement with a stored name.
-    pub fn push(&mut self, measurement: &str, points: &points::Table, row: usize) {
+    /// Adds a point of the measurement with a stored name. `keeps_special` says whether it keeps the field `__special__`.
+    pub fn push(
+        &mut self,
+        measurement: &str,
+        points: &points::Table,
+        row: usize,
+        keeps_special: bool,
+    ) {
         let time = points.times[row];
         let length = self.text.len();
-        let Err(error) = points.write_row(row, &mut self.text) else {
+        let written = if keeps_special {
+            points.write_row(row, &mut self.text)
+        } else {
+            points.write_row_without_special(row, &mut self.text)
+        };
+        let Err(error) = written else {
             return self.end_line(measurement, time);
         };
 
         self.text.truncate(length);
-        // A new type of its field may have hidden the only value of a point.
+        // A new type of its field may have hidden the only value of a point, or that value was the special one.
         if !matches!(error, PrintError::NoFields) {
             self.counts.refused += 1;
             self.counts.reason = error.to_string();

@@ -348,6 +348,15 @@ impl Sender {
 
         let mut outcome = Ok(());
         let mut visit = |measurement: &str, points: &points::Table| {
+            // Only a response tells whether the destination hides this field, or would show it as InfluxDB does.
+            if points.has_special_field() && self.link.downstream_buckets().is_none() {
+                outcome = self.prepare();
+                if outcome.is_err() {
+                    return 0;
+                }
+            }
+            let keeps_special = self.link.leads_to_hyperbytedb();
+
             for row in 0..points.times.len() {
                 if self.outbox.is_full() {
                     outcome = self.flush();
@@ -355,7 +364,7 @@ impl Sender {
                         return row;
                     }
                 }
-                self.outbox.push(measurement, points, row);
+                self.outbox.push(measurement, points, row, keeps_special);
             }
             points.times.len()
         };

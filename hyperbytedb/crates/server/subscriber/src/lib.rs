@@ -26,6 +26,7 @@ use std::time::Instant;
 
 use parking_lot::{RwLock, RwLockWriteGuard};
 use points::Batch;
+use points::line_protocol::PrintError;
 use storage::{Engine, StorageError};
 
 use self::registry::DeliveryRegistry;
@@ -83,12 +84,17 @@ impl EncodedPoints {
                 }
 
                 let length = lines.len();
-                if table.write_row(row, &mut lines).is_ok() {
-                    lines.push(b'\n');
-                    count += 1;
-                } else {
-                    lines.truncate(length);
-                    unprintable += 1;
+                match table.write_row_without_special(row, &mut lines) {
+                    Ok(()) => {
+                        lines.push(b'\n');
+                        count += 1;
+                    }
+                    // A stale marker, NaN or infinity is no point for a subscriber, so nothing is lost.
+                    Err(PrintError::NoFields) => {}
+                    Err(_) => {
+                        lines.truncate(length);
+                        unprintable += 1;
+                    }
                 }
             }
         }

@@ -151,6 +151,30 @@ fn influxdb_gets_all_points_but_those_that_it_refuses() {
 }
 
 #[test]
+fn special_samples_reach_hyperbytedb_but_not_influxdb() {
+    let influxdb = InfluxDb::start();
+    influxdb.client().run("CREATE DATABASE first");
+    let hyperbytedb = super::Destination::start();
+    let sandbox = secured();
+    let (_node, source) = set_up(&sandbox);
+    write(&source, "m __special__=0i 1\nm __special__=1i,value=5 2");
+
+    let paths = [influxdb.client().url(), &hyperbytedb.proxy.url()]
+        .map(|url| create_stream(&source, url, json!({ "sendHistory": true })));
+
+    hyperbytedb.wait_for(
+        "SELECT count(__special__) FROM m",
+        &json!([["1970-01-01T00:00:00Z", 2]]),
+    );
+    wait_until_sent(&source, &paths[0]);
+    assert_eq!(
+        json!(influxdb.client().rows("first", "SELECT * FROM m")),
+        json!([[2, 5]])
+    );
+    assert_eq!(source.get(&paths[0])["refusedPoints"], 0);
+}
+
+#[test]
 fn long_error_fits_the_header_buffer_of_a_proxy_and_stays_whole_in_the_body() {
     let sandbox = secured();
     let (_node, source) = set_up(&sandbox);

@@ -5,7 +5,8 @@ use std::io::Write;
 use thiserror::Error;
 
 use super::line::line_end;
-use crate::batch::{Table, TagSet, Values};
+use crate::batch::{FieldColumn, Table, TagSet, Values};
+use crate::special::SPECIAL_FIELD;
 
 /// A value to print.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -84,9 +85,32 @@ fn check_line_end(out: &mut Vec<u8>, start: usize) -> Result<(), PrintError> {
 impl Table {
     /// Appends `row` as one line, as [`write_line`] does.
     pub fn write_row(&self, row: usize, out: &mut Vec<u8>) -> Result<(), PrintError> {
+        self.write_fields(row, self.fields.iter(), out)
+    }
+
+    /// As [`Table::write_row`], but without [`SPECIAL_FIELD`], which another product would show. A row that has no other
+    /// field gives [`PrintError::NoFields`].
+    pub fn write_row_without_special(
+        &self,
+        row: usize,
+        out: &mut Vec<u8>,
+    ) -> Result<(), PrintError> {
+        let columns = self
+            .fields
+            .iter()
+            .filter(|column| column.name != SPECIAL_FIELD);
+        self.write_fields(row, columns, out)
+    }
+
+    fn write_fields<'a>(
+        &self,
+        row: usize,
+        columns: impl Iterator<Item = &'a FieldColumn>,
+        out: &mut Vec<u8>,
+    ) -> Result<(), PrintError> {
         let tags = &self.series[self.series_indexes[row] as usize];
         let mut fields = Vec::with_capacity(self.fields.len());
-        for column in self.fields.iter().filter(|column| column.is_present(row)) {
+        for column in columns.filter(|column| column.is_present(row)) {
             let value =
                 FieldValue::from_column(&column.values, row).ok_or(PrintError::InvalidUtf8)?;
             fields.push((column.name.as_str(), value));

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use influxql::ast::{DataType, Expr, Field, SelectStatement, WildcardKind};
 use influxql::ensure_stack;
+use points::special::SPECIAL_FIELD;
 
 use super::size::PlanBudget;
 use super::types::SourceColumns;
@@ -45,6 +46,18 @@ pub(super) fn referenced_names<'a>(
         });
     }
     Some(names)
+}
+
+/// Returns true if the select list or `condition` names the field that wildcards otherwise leave out.
+pub(super) fn names_special_field(select: &SelectStatement, condition: Option<&Expr>) -> bool {
+    let is_special =
+        |part: &Expr| matches!(part, Expr::VarRef { name, .. } if name == SPECIAL_FIELD);
+    select
+        .fields
+        .iter()
+        .map(|field| &field.expr)
+        .chain(condition)
+        .any(|expr| expr.any(is_special))
 }
 
 /// Replaces wildcards and patterns by columns.

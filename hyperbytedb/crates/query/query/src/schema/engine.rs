@@ -194,7 +194,9 @@ impl SchemaView for EngineSchema {
         let Some(table) = self.find_table(name) else {
             return Vec::new();
         };
-        table.field_types(TimeSpan::ALL)
+        let mut fields = table.field_types(TimeSpan::ALL);
+        fields.retain(|(field, _)| FieldSelection::Listed.contains(field));
+        fields
     }
 
     fn fields_in(

@@ -158,13 +158,6 @@ fn shard_start(time: i64, duration: i64) -> i64 {
     i64::try_from(i128::from(time) - offset).unwrap_or(i64::MIN)
 }
 
-fn is_selected(name: &str, fields: FieldSelection<'_>) -> bool {
-    match fields {
-        FieldSelection::All => true,
-        FieldSelection::Named(names) => names.contains(name),
-    }
-}
-
 impl SchemaView for MemoryDatabase {
     fn databases(&self) -> Vec<String> {
         self.databases.keys().cloned().collect()
@@ -210,7 +203,7 @@ impl SchemaView for MemoryDatabase {
             fields: data
                 .types
                 .iter()
-                .filter(|(name, _)| is_selected(name, fields))
+                .filter(|(name, _)| fields.contains(name))
                 .map(|(n, t)| (n.clone(), *t))
                 .collect(),
             other_types: Vec::new(),
@@ -243,7 +236,7 @@ impl SchemaView for MemoryDatabase {
         Ok(data
             .types
             .iter()
-            .filter(|(name, _)| is_selected(name, fields) && has_field(name))
+            .filter(|(name, _)| fields.contains(name) && has_field(name))
             .map(|(name, field_type)| (name.clone(), *field_type))
             .collect())
     }

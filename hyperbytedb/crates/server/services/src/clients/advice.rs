@@ -395,6 +395,10 @@ fn rejection(kind: RejectionKind, destination: Option<&Destination>) -> Explanat
             "a text in a field is too long",
             "Let the client shorten its texts.",
         ),
+        RejectionKind::InvalidSpecialCode => limit(
+            "the field __special__ is reserved for Prometheus's stale markers, NaN and infinity",
+            "Give the field another name in the client.",
+        ),
         RejectionKind::MeasurementLimit => limit(
             "the database has reached its limit of measurements",
             "Keep ids out of the names of measurements, or raise cardinality.max_measurements_per_database.",

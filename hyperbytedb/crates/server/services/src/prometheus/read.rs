@@ -1,9 +1,11 @@
-//! Executes a remote read as `SELECT value FROM … GROUP BY *`.
+//! Executes a remote read as `SELECT value, __special__ FROM … GROUP BY *`.
 
+use arrow_array::Array;
 use influxql::ast::{
     BinaryOp, DataType, Expr, Field, Measurement, MeasurementName, SelectStatement, Source,
     WildcardKind,
 };
+use points::special::{SPECIAL_FIELD, VALUE_FIELD, special_sample};
 use query::error::QueryError;
 use query::expression::column::Column;
 use query::memory_budget::Reservation;
@@ -12,7 +14,7 @@ use query::output::SeriesChunk;
 use super::matcher::Matcher;
 use super::messages::{Label, Query, Sample};
 use super::response::ResponseWriter;
-use super::{NAME_LABEL, PrometheusError, RemoteRead, VALUE_FIELD};
+use super::{NAME_LABEL, PrometheusError, RemoteRead};
 use crate::statements::{QueryService, RunningRead};
 
 /// The maximum number of samples in a response, which is Prometheus' own limit for a remote read.
@@ -91,20 +93,23 @@ fn chunk_labels(chunk: &SeriesChunk) -> Vec<Label> {
 }
 
 fn chunk_samples(chunk: &SeriesChunk) -> Vec<Sample> {
-    let (Some(times), Some(values)) = (&chunk.times, chunk.values.first()) else {
+    let (Some(times), [values, codes]) = (&chunk.times, chunk.values.as_slice()) else {
         return Vec::new();
     };
-    let Column::Float(values) = values.cast(DataType::Float) else {
-        return Vec::new();
-    };
+    let values = values.cast(DataType::Float);
 
-    let sample = |(time, value): (&i64, Option<f64>)| {
+    let value = |row: usize| match (&values, codes) {
+        (Column::Float(values), _) if values.is_valid(row) => Some(values.value(row)),
+        (_, Column::Integer(codes)) if codes.is_valid(row) => special_sample(codes.value(row)),
+        _ => None,
+    };
+    let sample = |(row, time): (usize, &i64)| {
         Some(Sample {
-            value: value?,
+            value: value(row)?,
             timestamp: time.div_euclid(1_000_000),
         })
     };
-    times.iter().zip(values.iter()).filter_map(sample).collect()
+    times.iter().enumerate().filter_map(sample).collect()
 }
 
 /// Builds the statement that reads at least the series that satisfy the matchers.
@@ -135,12 +140,13 @@ pub(super) fn build_select(
         rhs: Box::new(rhs),
     });
 
+    let field = |name| Field {
+        expr: var_ref(name),
+        alias: None,
+        keep_field_names: false,
+    };
     SelectStatement {
-        fields: vec![Field {
-            expr: var_ref(VALUE_FIELD),
-            alias: None,
-            keep_field_names: false,
-        }],
+        fields: vec![field(VALUE_FIELD), field(SPECIAL_FIELD)],
         sources: vec![Source::Measurement(Measurement {
             database: Some(database.to_string()),
             retention_policy: policy.map(str::to_string),
@@ -192,7 +198,7 @@ mod tests {
         let select = build_select(&query, &matchers, "db", Some("rp"));
         assert_eq!(
             influxql::ast::Statement::Select(Box::new(select)).to_string(),
-            "SELECT value FROM db.rp.up WHERE time >= 1000000 AND time <= 2000000 AND job::tag != 'a' AND host::tag !~ /^(?:b.*)$/ GROUP BY *"
+            "SELECT value, __special__ FROM db.rp.up WHERE time >= 1000000 AND time <= 2000000 AND job::tag != 'a' AND host::tag !~ /^(?:b.*)$/ GROUP BY *"
         );
         let unknown = Query {
             matchers: vec![matcher(9, "a", "b")],

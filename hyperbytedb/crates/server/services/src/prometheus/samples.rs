@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use points::special::{SPECIAL_FIELD, VALUE_FIELD, special_code};
 use points::{Batch, FieldColumn, Table, TagSet, Values};
 
-use super::VALUE_FIELD;
 use super::messages::{LabelRef, Sample, metric_name};
-use super::skipped::{SkippedData, is_stale_marker};
+use super::skipped::SkippedData;
 
 /// The points so far, and an account of what did not become a point.
 #[derive(Default)]
@@ -23,11 +23,12 @@ struct MeasurementRows {
     series_indexes: Vec<u32>,
     /// Nanoseconds since 1970.
     times: Vec<i64>,
+    /// As they were sent, with stale markers, NaN and infinity.
     values: Vec<f64>,
 }
 
 impl<'a> SampleCollector<'a> {
-    /// Adds those samples of a series that InfluxDB's data model can represent.
+    /// Adds those samples of a series whose time and labels a point can have.
     pub fn add(&mut self, labels: &[LabelRef<'a>], samples: &[Sample]) {
         let metric = metric_name(labels);
         let has_time_tag = labels
@@ -40,9 +41,7 @@ impl<'a> SampleCollector<'a> {
         let rows_before = rows.times.len();
         for sample in samples {
             match sample.timestamp.checked_mul(1_000_000) {
-                _ if is_stale_marker(sample.value) => skipped.stale_samples += 1,
                 None => skipped.out_of_range.add(1, metric),
-                Some(_) if !sample.value.is_finite() => skipped.non_finite.add(1, metric),
                 Some(_) if has_time_tag => skipped.time_label.add(1, metric),
                 Some(time) => {
                     rows.series_indexes.push(series_index);
@@ -77,13 +76,40 @@ impl MeasurementRows {
             series: self.series,
             series_indexes: self.series_indexes,
             times: self.times,
-            fields: vec![FieldColumn {
-                name: VALUE_FIELD.to_string(),
-                values: Values::Float(self.values),
-                present: None,
-            }],
+            fields: to_fields(self.values),
         }
     }
+}
+
+/// Each sample goes into exactly one of the two fields. A field without a value is left out.
+fn to_fields(samples: Vec<f64>) -> Vec<FieldColumn> {
+    let column = |name: &str, values, present| FieldColumn {
+        name: name.to_string(),
+        values,
+        present,
+    };
+    if samples.iter().all(|sample| sample.is_finite()) {
+        return vec![column(VALUE_FIELD, Values::Float(samples), None)];
+    }
+
+    let codes = samples
+        .iter()
+        .map(|sample| special_code(*sample).unwrap_or(0))
+        .collect();
+    let are_finite: Vec<bool> = samples.iter().map(|sample| sample.is_finite()).collect();
+    if !are_finite.contains(&true) {
+        return vec![column(SPECIAL_FIELD, Values::Integer(codes), None)];
+    }
+
+    let are_special = are_finite.iter().map(|is_finite| !is_finite).collect();
+    let values = samples
+        .into_iter()
+        .map(|sample| if sample.is_finite() { sample } else { 0.0 })
+        .collect();
+    vec![
+        column(SPECIAL_FIELD, Values::Integer(codes), Some(are_special)),
+        column(VALUE_FIELD, Values::Float(values), Some(are_finite)),
+    ]
 }
 
 /// Empty labels are dropped, and of the others with one name the last wins.

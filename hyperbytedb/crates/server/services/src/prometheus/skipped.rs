@@ -2,25 +2,16 @@
 
 use crate::write::{PartialKind, WriteError};
 
-/// The NaN with which a sender marks the end of a series.
-const STALE_MARKER_BITS: u64 = 0x7ff0_0000_0000_0002;
-
 /// Prometheus logs only the beginning of an error, so a long name must not displace the other reasons.
 const MAX_QUOTED_NAME_BYTES: usize = 100;
 
-pub fn is_stale_marker(value: f64) -> bool {
-    value.to_bits() == STALE_MARKER_BITS
-}
-
 /// The parts of a remote write that did not become points.
 ///
-/// A stale marker has no value to lose. It says that a series has ended, which the absence of later points says too.
-/// Markers are therefore accepted, and count as written. Everything else here is rejected.
+/// The stale marker of a native histogram ends a series that was never stored. It is therefore accepted, and counts as
+/// written. Everything else here is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct SkippedData {
-    pub stale_samples: usize,
     pub stale_histograms: usize,
-    pub(super) non_finite: RejectionCount,
     pub(super) out_of_range: RejectionCount,
     pub(super) invalid_labels: RejectionCount,
     pub(super) time_label: RejectionCount,
@@ -81,8 +72,8 @@ impl SkippedData {
         })
     }
 
-    /// Returns true if the sender is at fault for some of the data. Values that cannot be stored, such as NaN, native
-    /// histograms and exemplars, come from healthy senders too.
+    /// Returns true if the sender is at fault for some of the data. Native histograms and exemplars cannot be
+    /// stored, but come from healthy senders too.
     #[must_use]
     pub fn has_invalid_samples(&self) -> bool {
         self.out_of_range.count + self.invalid_labels.count + self.time_label.count > 0
@@ -93,10 +84,6 @@ impl SkippedData {
     pub fn rejections(&self) -> Vec<String> {
         let exemplars = self.exemplars;
         let texts = [
-            self.non_finite.describe(
-                "sample(s)",
-                "NaN and infinity cannot be stored (remote write 1.0 skips them without an error)",
-            ),
             self.out_of_range
                 .describe("sample(s)", "the time is outside the years 1677 to 2262"),
             self.invalid_labels.describe(

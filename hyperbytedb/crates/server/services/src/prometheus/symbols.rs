@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use points::Batch;
+use points::special::is_stale_marker;
 use prost::Message;
 
 use super::PrometheusError;
 use super::messages::{LabelRef, Sample, metric_name};
 use super::samples::SampleCollector;
-use super::skipped::{SkippedData, is_stale_marker};
+use super::skipped::SkippedData;
 
 /// The encoding overhead of a label in version 1: three field numbers and three lengths.
 const LABEL_OVERHEAD_BYTES: usize = 6;

@@ -107,10 +107,10 @@ mod tests {
         let timeseries = vec![
             series(&[("__name__", "up"), ("job", "a"), ("e", "")], &[(1.0, 2)]),
             series(&[("job", "b"), ("__name__", "up")], &[(0.0, 3), (1.0, 4)]),
-            series(&[("job", "b")], &[(f64::NAN, 3), (5.0, i64::MAX)]),
+            series(&[("job", "b")], &[(5.0, i64::MAX)]),
         ];
         let (batch, skipped) = decode_v1(&encode(timeseries)).unwrap();
-        assert_eq!(skipped.rejections().len(), 2);
+        assert_eq!(skipped.rejections().len(), 1);
         assert_eq!(batch.tables.len(), 1);
         let table = &batch.tables[0];
         assert_eq!(table.measurement, "up");

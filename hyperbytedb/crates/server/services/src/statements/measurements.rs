@@ -6,6 +6,7 @@ use change_log::Actor;
 use influxql::ast::{AlterField, AlterMeasurement, DataType, MeasurementChange};
 use points::FieldType;
 use points::calendar::rfc3339;
+use points::special::{SPECIAL_FIELD, VALUE_FIELD};
 use proto::limits::MAX_FIELDS;
 use query::context::QueryContext;
 use query::error::QueryError;
@@ -56,7 +57,8 @@ pub fn alter(
             return Ok(vec![table.finish()]);
         }
         MeasurementChange::DropFields(fields) => {
-            drop_fields(database, &alter.name, fields, changes, actor)?
+            let fields = with_special_field(engine, database, &alter.name, fields);
+            drop_fields(database, &alter.name, &fields, changes, actor)?
         }
         MeasurementChange::Rename(to) => {
             rename_measurement(
@@ -105,6 +107,12 @@ fn alter_field(
     context: &QueryContext,
 ) -> Result<CastReport, QueryError> {
     let name = &field.name;
+    if name == SPECIAL_FIELD {
+        return Err(QueryError::Invalid(format!(
+            "field {name:?} has Prometheus's stale markers, NaN and infinity, and cannot change its type; DROP FIELD removes them"
+        )));
+    }
+
     let type_name = field.data_type.name();
     let field_type = FieldType::from_name(type_name)
         .ok_or_else(|| QueryError::Invalid(format!("{type_name} is not a field type")))?;
@@ -165,6 +173,30 @@ fn format_lossy_value(lossy: &LossyValue) -> String {
         .map(|(key, value)| format!("{key}={value}"));
     let location: Vec<String> = [time].into_iter().chain(tags).collect();
     format!("{:?} ({})", lossy.value, location.join(" "))
+}
+
+/// Adds the field of Prometheus' markers to fields that include `value`. The markers would otherwise keep series alive that
+/// have no values, and no list would show why.
+fn with_special_field(
+    engine: &Engine,
+    database: &str,
+    measurement: &str,
+    fields: &[String],
+) -> Vec<String> {
+    let is_named = |name: &str| fields.iter().any(|field| field == name);
+    let has_special_field = || {
+        engine
+            .with_schema(|schema| schema.measurement_tables(database, measurement))
+            .iter()
+            .flat_map(|table| table.fields())
+            .any(|(field, _)| field == SPECIAL_FIELD)
+    };
+
+    let mut all = fields.to_vec();
+    if is_named(VALUE_FIELD) && !is_named(SPECIAL_FIELD) && has_special_field() {
+        all.push(SPECIAL_FIELD.to_string());
+    }
+    all
 }
 
 fn drop_fields(

@@ -87,14 +87,10 @@ impl TableSnapshot {
         selection: FieldSelection<'_>,
     ) -> Vec<(String, FieldType)> {
         let view = &self.whole;
-        let is_selected = |name: &str| match selection {
-            FieldSelection::All => true,
-            FieldSelection::Named(names) => names.contains(name),
-        };
 
         let mut fields: BTreeMap<&str, FieldType> = BTreeMap::new();
         for (id, column) in (0..).zip(view.columns.iter()) {
-            if is_selected(&column.name)
+            if selection.contains(&column.name)
                 && view.find_column(&column.name, column.field_type) == Some(id)
                 && self.may_have_values(id, time)
             {

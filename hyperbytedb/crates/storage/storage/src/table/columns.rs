@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
+use points::special::SPECIAL_FIELD;
 use points::{FieldType, TimeSpan};
 
 use crate::catalog::file::{FIELD_PREFIX, has_reserved_prefix};
@@ -25,15 +26,32 @@ const MAX_SOUGHT_COLUMNS: usize = 8;
 #[derive(Debug, Clone, Copy)]
 pub enum FieldSelection<'a> {
     All,
+    /// Those that lists and wildcards show, which are all but [`SPECIAL_FIELD`].
+    Listed,
     /// Those of these names that are fields.
     Named(&'a BTreeSet<&'a str>),
+}
+
+impl FieldSelection<'_> {
+    #[must_use]
+    pub fn contains(self, field: &str) -> bool {
+        match self {
+            Self::All => true,
+            Self::Listed => field != SPECIAL_FIELD,
+            Self::Named(names) => names.contains(field),
+        }
+    }
 }
 
 impl TableInner {
     /// The selected fields with their columns, in any order.
     fn selected_fields(&self, selection: FieldSelection<'_>) -> Vec<(&String, &Vec<ColumnId>)> {
         match selection {
-            FieldSelection::All => self.columns_by_field.iter().collect(),
+            FieldSelection::All | FieldSelection::Listed => self
+                .columns_by_field
+                .iter()
+                .filter(|(name, _)| selection.contains(name))
+                .collect(),
             FieldSelection::Named(names) => names
                 .iter()
                 .filter_map(|name| self.columns_by_field.get_key_value(*name))
@@ -44,9 +62,12 @@ impl TableInner {
     /// The columns of the selected fields.
     fn selected_columns(&self, selection: FieldSelection<'_>) -> Vec<ColumnId> {
         match selection {
-            FieldSelection::All => (0..)
-                .take(self.columns.len())
-                .filter(|id| !self.dropped_columns.contains(id))
+            FieldSelection::All | FieldSelection::Listed => (0..)
+                .zip(self.columns.iter())
+                .filter(|(id, column)| {
+                    !self.dropped_columns.contains(id) && selection.contains(&column.name)
+                })
+                .map(|(id, _)| id)
                 .collect(),
             FieldSelection::Named(names) => names
                 .iter()

@@ -23,7 +23,9 @@ use crate::write::limits;
 use crate::write::prepare::{prepare, prepare_rows};
 use crate::write::target::WriteTarget;
 use crate::write::type_conflicts::{TypeRules, drop_conflicts, groups_in_doubt};
-use crate::write::validate::{RejectedPoints, drop_expired, drop_outside_window};
+use crate::write::validate::{
+    RejectedPoints, drop_expired, drop_invalid_special_codes, drop_outside_window,
+};
 
 /// In a cluster, a batch is split into entries of about this many bytes, so that batches of any size can be replicated.
 const ENTRY_BYTES: usize = 4 << 20;
@@ -93,6 +95,7 @@ pub(crate) fn admit(
     let mut claims = Vec::new();
     if origin == WriteOrigin::Local {
         drop_outside_window(&mut batch, policy, now_ns, &mut rejected);
+        drop_invalid_special_codes(&mut batch, &mut rejected);
         limits::reject_long_strings(state.config.string_bytes_max, &mut batch, &mut rejected);
         limits::reject_excess_tables(state, target, &mut batch, &mut rejected);
         limits::reject_excess_series(state, target, &mut batch, &mut rejected);

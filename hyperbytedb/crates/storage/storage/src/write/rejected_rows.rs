@@ -50,6 +50,9 @@ pub(crate) fn find_rejected_rows(
     };
     search.check_times();
     search.check_strings();
+    for row in points.rows_with_invalid_code() {
+        search.add(row, RejectionKind::InvalidSpecialCode, None);
+    }
 
     let inner = table.read();
     search.check_types(&inner, measurement);

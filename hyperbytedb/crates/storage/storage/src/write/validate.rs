@@ -1,8 +1,9 @@
-//! Rejects the points of a write that are too old or too new, and removes rejected points from their batch.
+//! Rejects the points of a write that are too old, too new or invalid, and removes rejected points from their batch.
 
 use std::fmt;
 
 use points::duration::format_go_duration;
+use points::special::SPECIAL_FIELD;
 use points::{Batch, FieldType, Strings, Table as PointTable, TimeSpan, Values};
 
 use crate::catalog::database::Policy;
@@ -17,6 +18,8 @@ pub enum RejectionKind {
     OldName,
     TypeConflict,
     StringTooLong,
+    /// The field `__special__` has a value that stands for no sample.
+    InvalidSpecialCode,
     MeasurementLimit,
     SeriesLimit,
     TagValueLimit,
@@ -196,6 +199,36 @@ pub fn drop_outside_window(
         )
     };
     rejected.add(RejectionKind::OutsideWriteWindow, reason, outside_count);
+}
+
+/// Drops the points whose [`SPECIAL_FIELD`] has a value that is no code. No list shows that field, so a client that used
+/// the name for its own values would not find them again.
+pub fn drop_invalid_special_codes(batch: &mut Batch, rejected: &mut RejectedPoints) {
+    for table in batch
+        .tables
+        .iter_mut()
+        .filter(|table| table.has_special_field())
+    {
+        let mut keep = vec![true; table.rows()];
+        for row in table.rows_with_invalid_code() {
+            keep[row] = false;
+        }
+
+        let count = keep.iter().filter(|keep| !**keep).count();
+        if count == 0 {
+            continue;
+        }
+        let reason = || {
+            format!(
+                "input field \"{SPECIAL_FIELD}\" on measurement \"{}\" is reserved for Prometheus's stale markers, NaN and \
+                 infinity, and takes only the integers 0 to 3: give the field another name",
+                table.measurement
+            )
+        };
+        rejected.add(RejectionKind::InvalidSpecialCode, reason, count);
+        retain_rows(table, &keep);
+        remove_unused_series(table);
+    }
 }
 
 /// Keeps the points whose time satisfies `predicate`. Returns the number of removed points.

@@ -2,6 +2,9 @@
 //!
 //! An InfluxQL scan skips the points that lack the requested fields. Here the rows must not depend on the columns, or
 //! `count(*)` would change with the select list. A point exists as long as any of its fields has a value.
+//!
+//! The field `__special__` counts only if the scan has it as a column, as that of an export does. SQL has no such column, and
+//! so sees no rows for Prometheus' stale markers.
 
 mod ends;
 mod extremes;
@@ -14,6 +17,7 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, TimestampNanosecondArray};
 use points::FieldType;
+use points::special::SPECIAL_FIELD;
 use storage::{ReadView, Rows, SeriesFilter, SeriesId, SeriesSet, TimeSpan, tag_array};
 
 use self::extremes::ExtremeSearch;
@@ -119,15 +123,23 @@ pub fn scan_table(
 struct PointReader<'a> {
     scan: Scan,
     checks_points: bool,
+    /// Set if the table has [`SPECIAL_FIELD`] but the scan does not. Rows without another field are then no points.
+    hides_special: bool,
     context: &'a QueryContext,
 }
 
 impl<'a> PointReader<'a> {
     fn new(view: &ReadView, fields: Vec<FieldRef>, context: &'a QueryContext) -> Self {
-        let checks_points = may_have_empty_points(view);
+        let hides_special = view
+            .columns
+            .iter()
+            .any(|column| column.name == SPECIAL_FIELD)
+            && !fields.iter().any(|field| field.name == SPECIAL_FIELD);
+        let checks_points = hides_special || may_have_empty_points(view);
         Self {
             scan: field_scan(view, fields, checks_points),
             checks_points,
+            hides_special,
             context,
         }
     }
@@ -280,13 +292,21 @@ fn may_have_empty_points(view: &ReadView) -> bool {
         })
 }
 
-/// The scan of `fields`, or of all fields.
-fn field_scan(view: &ReadView, mut fields: Vec<FieldRef>, all_fields: bool) -> Scan {
-    if all_fields {
-        fields.extend(view.columns.iter().map(|column| FieldRef {
+/// The field of each stored column, except for [`SPECIAL_FIELD`].
+fn listed_fields(view: &ReadView) -> impl Iterator<Item = FieldRef> {
+    view.columns
+        .iter()
+        .filter(|column| column.name != SPECIAL_FIELD)
+        .map(|column| FieldRef {
             name: column.name.clone(),
             field_type: column.field_type,
-        }));
+        })
+}
+
+/// The scan of `fields`, and perhaps of all listed fields too.
+fn field_scan(view: &ReadView, mut fields: Vec<FieldRef>, all_fields: bool) -> Scan {
+    if all_fields {
+        fields.extend(listed_fields(view));
     }
     Scan {
         table: view.table.name().as_ref().clone(),

@@ -169,7 +169,7 @@ const METRICS: &[Metric] = &[
         &["cause"],
         "Writes of clients that got an error status. The `cause` label is `server` for 5xx and `client` for 4xx. It is \
          `unsupported_values` if the node has stored a Prometheus remote write 2.0 except for values that it never \
-         stores, such as NaN. Some clients send credentials only after a 401. A 401 for a request with a known length \
+         stores, such as exemplars. Some clients send credentials only after a 401. A 401 for a request with a known length \
          and no credentials therefore counts only if the client does not repeat the request with credentials within \
          ten seconds.",
     ),

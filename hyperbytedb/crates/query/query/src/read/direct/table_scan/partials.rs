@@ -14,7 +14,9 @@ use storage::{
     ColumnId, ColumnPresence, DuplicateCheck, ReadView, Rows, SeriesId, TimeSpan, tag_array,
 };
 
-use super::{PointReader, TableColumn, TableRange, field_values, open_segments, tag_values};
+use super::{
+    PointReader, TableColumn, TableRange, field_values, listed_fields, open_segments, tag_values,
+};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::direct::accumulate::new_accumulator;
@@ -106,6 +108,7 @@ pub fn aggregate_table(
         .cloned()
         .collect();
     let reader = PointReader::new(view, fields.clone(), context);
+    let only_field = only_field_beside_special(view, &reader);
 
     for segment in open_segments(view, ranges, context)? {
         let periods = partials.periods.iter();
@@ -116,7 +119,7 @@ pub fn aggregate_table(
 
             let mut pieces = Vec::new();
             for view in &views {
-                let times = split_by_common_field(view, &fields)?;
+                let times = split_by_common_field(view, &fields, only_field.as_ref())?;
                 pieces.extend(times.into_iter().map(|(time, field)| (view, time, field)));
             }
 
@@ -146,19 +149,33 @@ pub fn aggregate_table(
     Ok(())
 }
 
+/// The only field of a table that Prometheus writes. Every point has it, although the rows of stale markers lack it. Nearly
+/// every file has such rows, so the table could otherwise use no summaries.
+fn only_field_beside_special(view: &ReadView, reader: &PointReader<'_>) -> Option<FieldRef> {
+    if !reader.hides_special {
+        return None;
+    }
+
+    let mut fields = listed_fields(view);
+    let field = fields.next()?;
+    let is_readable = view.find_column(&field.name, field.field_type).is_some();
+    (is_readable && fields.next().is_none()).then_some(field)
+}
+
 /// Splits the times at which the view has data into parts, each with a field that all its points have, if one is known.
 fn split_by_common_field(
     view: &ReadView,
     preferred: &[FieldRef],
+    only_field: Option<&FieldRef>,
 ) -> Result<Vec<(TimeSpan, Option<FieldRef>)>, QueryError> {
     let Some(extent) = view.split_time_range(1).into_iter().reduce(TimeSpan::hull) else {
         return Ok(Vec::new());
     };
+    if let Some(field) = only_field {
+        return Ok(vec![(extent, Some(field.clone()))]);
+    }
 
-    let stored = view.columns.iter().map(|column| FieldRef {
-        name: column.name.clone(),
-        field_type: column.field_type,
-    });
+    let stored = listed_fields(view);
     let mut candidates: Vec<(FieldRef, ColumnId)> = (preferred.iter().cloned().chain(stored))
         .filter_map(|field| {
             let column = view.find_column(&field.name, field.field_type)?;
