@@ -12,8 +12,12 @@ use process_tests::{Sandbox, tools};
 fn config_keys() -> Vec<String> {
     let output = Sandbox::new()
         .command(&["config", "show"])
-        // Unless it is set, this key is left out.
+        // Unless they are set, these keys are left out.
         .env("HYPERBYTEDB__AUTH__ENABLED", "false")
+        .env(
+            "HYPERBYTEDB__CARDINALITY__MAX_TAG_VALUES_PER_MEASUREMENT",
+            "1",
+        )
         .output()
         .expect("config show");
     assert!(output.status.success());

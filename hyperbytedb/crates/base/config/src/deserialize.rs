@@ -50,5 +50,7 @@ fn deserialize(defaults: &Value, settings: &Value) -> serde_json::Result<Config>
     if settings["auth"]["enabled"].is_boolean() {
         config.auth_basis = AuthBasis::Setting;
     }
+    config.sets_tag_value_limit =
+        settings["cardinality"]["max_tag_values_per_measurement"].is_number();
     Ok(config)
 }

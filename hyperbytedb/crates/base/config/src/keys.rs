@@ -57,6 +57,9 @@ pub struct Config {
     /// Why `auth.enabled` has its value. Unless a source has set the key, it is left out when the configuration is written.
     #[serde(skip)]
     pub auth_basis: AuthBasis,
+    /// Whether a source has set `cardinality.max_tag_values_per_measurement`, which then limits Prometheus' series too.
+    #[serde(skip)]
+    pub sets_tag_value_limit: bool,
 }
 
 impl Default for Config {
@@ -91,6 +94,7 @@ impl Default for Config {
             influxdb2: V2Server::default(),
             has_peer_port: false,
             auth_basis: AuthBasis::default(),
+            sets_tag_value_limit: false,
         }
     }
 }
@@ -455,7 +459,8 @@ section! {
         /// Maximum number of measurements in a database. 0 = no limit.
         pub max_measurements_per_database: usize = 0,
         /// Maximum number of distinct values per tag key in a measurement. 0 = no limit. If the node
-        /// [replaces InfluxDB 2.x in a container](drop-in.md#in-place-of-2x), the default is 0.
+        /// [replaces InfluxDB 2.x in a container](drop-in.md#in-place-of-2x), the default is 0. Unless you set this key,
+        /// [Prometheus's series may exceed it](clients.md#series-of-short-lived-pods).
         pub max_tag_values_per_measurement: usize = 100_000,
         /// Maximum number of series in a database. 0 = no limit.
         pub max_series_per_database: usize = 10_000_000,

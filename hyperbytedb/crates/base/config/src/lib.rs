@@ -149,9 +149,7 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
         .map_err(|error| ConfigError(vec![error]))?;
 
     let mut warnings = settings.ignored_key_warnings();
-    if config.influxdb2.is_replaced
-        && !settings.contains("cardinality.max_tag_values_per_measurement")
-    {
+    if config.influxdb2.is_replaced && !config.sets_tag_value_limit {
         config.cardinality.max_tag_values_per_measurement = 0;
     }
     influxdb.bind_listeners_like_http(&mut config, &settings);
@@ -270,6 +268,10 @@ impl Config {
         defaults.flush.max_interval_secs = self.default_max_interval_secs(has_interval);
         // A key that is set differs from one that is not, whatever its value.
         defaults.auth.enabled = self.auth.enabled != (self.auth_basis == AuthBasis::Setting);
+        if self.sets_tag_value_limit {
+            let other_limit = usize::from(self.cardinality.max_tag_values_per_measurement == 0);
+            defaults.cardinality.max_tag_values_per_measurement = other_limit;
+        }
 
         let mut changed = toml::Table::try_from(self)?;
         retain_changed(&mut changed, &toml::Table::try_from(defaults)?);
@@ -281,14 +283,21 @@ impl Config {
     /// # Errors
     /// When TOML cannot express a value.
     pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
-        let text = toml::to_string_pretty(self)?;
-        if self.auth_basis == AuthBasis::Setting {
-            return Ok(text);
-        }
+        let mut text = toml::to_string_pretty(self)?;
 
         // Owners use this text as their file, in which `false` would open the node.
-        let key = format!("\n[auth]\nenabled = {}\n", self.auth.enabled);
-        Ok(text.replacen(&key, "\n[auth]\n# enabled is not set\n", 1))
+        if self.auth_basis != AuthBasis::Setting {
+            let key = format!("\n[auth]\nenabled = {}\n", self.auth.enabled);
+            text = text.replacen(&key, "\n[auth]\n# enabled is not set\n", 1);
+        }
+
+        // In that file, the default would end the exemption of Prometheus' series.
+        if !self.sets_tag_value_limit {
+            let default = Cardinality::default().max_tag_values_per_measurement;
+            let line = format!("max_tag_values_per_measurement = {default}\n");
+            text = text.replacen(&format!("\n{line}"), &format!("\n# {line}"), 1);
+        }
+        Ok(text)
     }
 }
 

@@ -54,6 +54,8 @@ const MB_PER_REPAIR_CHUNK_MB: usize = 64;
 const MB_PER_COPIED_TAGS_MB: usize = 28;
 const COPIED_TAGS_MAX_MB: usize = 256;
 const CONNECTIONS_PER_MB: usize = 8;
+/// One series for each 2 KiB, which leaves most of the memory to the limits above.
+const EXEMPT_SERIES_PER_MB: usize = 512;
 
 /// The limits that depend on the machine, for the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -134,6 +136,12 @@ impl MachineMemory {
     #[must_use]
     pub fn copied_tag_bytes_max(self) -> usize {
         (self.mebibytes() / MB_PER_COPIED_TAGS_MB).min(COPIED_TAGS_MAX_MB) << 20
+    }
+
+    /// The number of series in the node up to which Prometheus' series may exceed the default limit of tag values.
+    #[must_use]
+    pub fn exempt_series_max(self) -> usize {
+        self.mebibytes().saturating_mul(EXEMPT_SERIES_PER_MB)
     }
 
     /// The number of passwords that may be checked concurrently.

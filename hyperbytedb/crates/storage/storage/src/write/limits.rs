@@ -1,10 +1,13 @@
 //! Limits for the number of series and tag values, and for the length of strings. Points of existing series are always
 //! accepted.
+//!
+//! Prometheus' series get new tag values with every pod, and would reach the limit of tag values within weeks. They may
+//! therefore exceed it, but only while the node has the memory for more series.
 
-use std::cell::LazyCell;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
+use points::special::NAME_TAG;
 use points::{Batch, Table as PointTable, TagSet, Values};
 
 use crate::series::encode_key;
@@ -22,6 +25,15 @@ pub(crate) struct CardinalityLimits {
     pub max_series: usize,
     /// The limit for one tag key of a measurement.
     pub max_tag_values: usize,
+    /// See [`EngineConfig::exempt_series_max`](crate::EngineConfig::exempt_series_max).
+    pub max_exempt_series: usize,
+}
+
+impl CardinalityLimits {
+    /// Returns true if a series may exceed the limit of tag values, unless the node has too many series.
+    fn may_exempt(self, tags: &TagSet) -> bool {
+        self.max_exempt_series > 0 && tags.get(NAME_TAG).is_some()
+    }
 }
 
 /// Rejects points of new measurements beyond the limit of a database.
@@ -113,6 +125,7 @@ pub(crate) fn reject_excess_series(
     let limits = CardinalityLimits {
         max_series: state.config.series_max,
         max_tag_values: state.config.tag_values_max,
+        max_exempt_series: state.config.exempt_series_max,
     };
     if limits.max_series == 0 && limits.max_tag_values == 0 {
         return;
@@ -153,27 +166,37 @@ fn enforce_cardinality_limits<'a>(
         } else {
             None
         },
+        node_series_count: None,
         keys: HashSet::new(),
         values: BTreeMap::new(),
     };
 
-    let empty_table = LazyCell::new(TableInner::default);
     for part in &mut batch.tables {
         let table = find_table(&part.measurement);
-        let guard = table.map(|table| table.read());
-        let existing_count = guard.as_ref().map_or(0, |inner| inner.series.len());
+        let existing_count = table.map_or(0, |table| table.read().series.len());
         let within_tag_limit =
             limits.max_tag_values == 0 || existing_count + batch_series <= limits.max_tag_values;
         if within_tag_limit && !needs_series_check {
             continue;
         }
 
-        let inner = guard.as_deref().unwrap_or_else(|| &empty_table);
-        let rejections: Vec<Option<ExceededLimit>> = part
-            .series
-            .iter()
-            .map(|tags| additions.check_series(inner, &part.measurement, tags))
-            .collect();
+        let mut rejections = additions.check_table(table, part);
+        let may_be_exempt = |(rejection, tags): (&Option<ExceededLimit>, &TagSet)| {
+            rejection
+                .as_ref()
+                .is_some_and(|limit| limit.kind == RejectionKind::TagValueLimit)
+                && limits.may_exempt(tags)
+        };
+        if additions.node_series_count.is_none()
+            && rejections.iter().zip(&part.series).any(may_be_exempt)
+        {
+            // Counting locks every table in turn, so it waits until it matters, and until this table is unlocked.
+            let databases = schema.databases.keys();
+            additions.node_series_count =
+                Some(databases.map(|name| schema.series_count(name)).sum());
+            rejections = additions.check_table(table, part);
+        }
+
         if rejections.iter().any(Option::is_some) {
             remove_rejected_series(part, &rejections, rejected);
         }
@@ -206,12 +229,32 @@ struct BatchAdditions {
     limits: CardinalityLimits,
     /// The number of series in the database, including those that the batch adds; `None` if all are known to fit.
     series_count: Option<usize>,
+    /// The number of series in all databases, without those in `keys`; `None` until an exemption depends on it.
+    node_series_count: Option<usize>,
     keys: HashSet<(String, Vec<u8>)>,
     /// The values that are not stored yet, by measurement and tag key.
     values: BTreeMap<(String, String), HashSet<String>>,
 }
 
 impl BatchAdditions {
+    /// The result of [`Self::check_series`] for each series of `part`. A second call counts no series again.
+    fn check_table(
+        &mut self,
+        table: Option<&Arc<Table>>,
+        part: &PointTable,
+    ) -> Vec<Option<ExceededLimit>> {
+        let mut check = |inner: &TableInner| {
+            part.series
+                .iter()
+                .map(|tags| self.check_series(inner, &part.measurement, tags))
+                .collect()
+        };
+        match table {
+            Some(table) => check(&table.read()),
+            None => check(&TableInner::default()),
+        }
+    }
+
     /// Returns the reason for rejecting a series, or `None` if it is accepted. An accepted new series is counted.
     fn check_series(
         &mut self,
@@ -264,10 +307,16 @@ impl BatchAdditions {
         tags: &TagSet,
     ) -> Option<String> {
         let limit = self.limits.max_tag_values;
-        if limit == 0 {
+        let max_series = self.limits.max_exempt_series;
+        let may_exempt = self.limits.may_exempt(tags);
+        let has_room = self
+            .node_series_count
+            .is_some_and(|count| count + self.keys.len() < max_series);
+        if limit == 0 || may_exempt && has_room {
             return None;
         }
-        tags.0.iter().find_map(|(tag, value)| {
+
+        let reason = tags.0.iter().find_map(|(tag, value)| {
             let stored = inner.series.tag_index().values(tag);
             let added = self.values.get(&(measurement.to_string(), tag.clone()));
             let exists = stored.is_some_and(|values| values.get(value).is_some())
@@ -276,12 +325,19 @@ impl BatchAdditions {
                 return None;
             }
             let count = stored.map_or(0, |values| values.len()) + added.map_or(0, HashSet::len);
-(count >= limit).then(|| {
+            (count >= limit).then(|| {
                 format!(
                     "max-values-per-tag limit exceeded ({count}/{limit}): measurement={measurement:?} tag={tag:?} value={value:?}"
                 )
             })
-        })
+        })?;
+        if !may_exempt {
+            return Some(reason);
+        }
+        Some(format!(
+            "{reason}; Prometheus's series may exceed this limit only until the node has {max_series} series, which fill its \
+             memory: shorten the retention, or give the node more memory"
+        ))
     }
 }
 
@@ -324,6 +380,7 @@ mod tests {
         let limits = CardinalityLimits {
             max_series,
             max_tag_values,
+            max_exempt_series: 0,
         };
         enforce_cardinality_limits(
             &Schema::default(),
