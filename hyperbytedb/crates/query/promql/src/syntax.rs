@@ -1,5 +1,6 @@
 //! Guards the library that parses PromQL, and reads the parts of a request that use its syntax.
 
+use std::borrow::Cow;
 use std::panic::catch_unwind;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -35,10 +36,32 @@ pub(crate) fn parse(text: &str) -> Result<Expr> {
         }
     }
 
+    let text = without_raw_strings(text);
     // The library panics at some numbers, such as a range of 1e300 seconds.
-    catch_unwind(|| parser::parse(text))
+    catch_unwind(|| parser::parse(&text))
         .unwrap_or_else(|_| Err("a duration or a time is out of range".to_string()))
         .map_err(|reason| Error::Invalid(format!("parse error: {reason}")))
+}
+
+/// Between backticks, a backslash stands for itself. The library would read an escape there, so it gets double quotes.
+fn without_raw_strings(text: &str) -> Cow<'_, str> {
+    if !text.contains('`') {
+        return Cow::Borrowed(text);
+    }
+
+    TOKEN.replace_all(text, |token: &Captures<'_>| {
+        let Some(raw) = token[0]
+            .strip_prefix('`')
+            .and_then(|rest| rest.strip_suffix('`'))
+        else {
+            return token[0].to_string();
+        };
+        let escaped = raw
+            .replace('\\', r"\\")
+            .replace('"', "\\\"")
+            .replace('\n', r"\n");
+        format!("\"{escaped}\"")
+    })
 }
 
 /// The text in one line, with `?` for its strings and numbers, and without comments.
@@ -130,6 +153,14 @@ mod tests {
             normalize(text),
             "rate(http2_total{path=~?, ü=?}[?]) > ? or order"
         );
+    }
+
+    #[test]
+    fn text_between_backticks_has_no_escapes() {
+        for value in [r"\d+", r"C:\new\\", "\"a\"\n'ü'", "\\", ""] {
+            let matchers = parse_selector(&format!("m{{a='`', b=`{value}`}} # `")).unwrap();
+            assert_eq!([&matchers[1].value, &matchers[2].value], ["`", value]);
+        }
     }
 
     #[test]
