@@ -1,4 +1,4 @@
-//! A real Prometheus that scrapes nodes.
+//! A real Prometheus that scrapes nodes, or receives samples.
 
 use std::fs;
 use std::process::Command;
@@ -57,17 +57,29 @@ impl Prometheus {
         Self::start_with_jobs(&jobs, rules)
     }
 
+    /// Starts with the default settings and without jobs, and waits until it accepts remote writes.
+    #[must_use]
+    pub fn start_receiving() -> Self {
+        let prometheus = Self::start_with_config(&json!({}), "");
+        prometheus.wait_for("vector(1)");
+        prometheus
+    }
+
     fn start_with_jobs(jobs: &[Value], rules: &str) -> Self {
-        let program = tools::find_program("prometheus", "prometheus");
-        let (directory, address) = (
-            tempfile::tempdir().expect("a directory"),
-            tools::free_address(),
-        );
         let config = json!({
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
             "rule_files": ["rules.yml"],
             "scrape_configs": jobs,
         });
+        Self::start_with_config(&config, rules)
+    }
+
+    fn start_with_config(config: &Value, rules: &str) -> Self {
+        let program = tools::find_program("prometheus", "prometheus");
+        let (directory, address) = (
+            tempfile::tempdir().expect("a directory"),
+            tools::free_address(),
+        );
         for (name, text) in [
             ("prometheus.yml", &*config.to_string()),
             ("rules.yml", rules),
@@ -77,6 +89,7 @@ impl Prometheus {
         let mut command = Command::new(program);
         command.args(["--config.file=prometheus.yml", "--storage.tsdb.path=tsdb"]);
         command.args(["--web.listen-address", &address]);
+        command.arg("--web.enable-remote-write-receiver");
         let log = directory.path().join("prometheus.log");
         Self {
             _process: tools::start(command.current_dir(directory.path()), &log),
@@ -112,6 +125,11 @@ impl Prometheus {
 
         let rules = fs::read_to_string(crate::tests_path("../deploy/prometheus/alerts.yml"));
         Self::start_with_jobs(&jobs, &shorten_durations(&rules.expect("the alerts")))
+    }
+
+    #[must_use]
+    pub fn client(&self) -> &Client {
+        &self.client
     }
 
     /// The first sample of a query; `None` if it has none, or Prometheus is still starting.

@@ -20,6 +20,7 @@ mod kapacitor;
 mod node_influx;
 mod node_red;
 mod prometheus;
+mod promql;
 mod proxmox;
 mod replay;
 mod telegraf;

@@ -1,0 +1,165 @@
+//! Queries that take too much time, memory or stack.
+
+use std::thread;
+
+use process_tests::{Sandbox, setting, wait};
+
+use super::{Api, TIMEOUT, assert_error, data, lines, start};
+
+/// Sorts 20,000 values at each of 200,000 steps, in little memory.
+const SLOW: &str =
+    "max_over_time(quantile_over_time(0.5, sin(vector(time()))[20000s:1s])[200000s:1s])";
+
+fn small_machine() -> Sandbox {
+    Sandbox::new().with("server", "memory_mb", "256")
+}
+
+#[test]
+fn slow_query_ends_with_the_shorter_of_its_own_and_the_nodes_timeout() {
+    for (configured, asked) in [("0", "50ms"), ("3600", "0.05"), ("1", "1h")] {
+        let sandbox = Sandbox::new().with("server", "query_timeout_secs", configured);
+        let node = sandbox.start();
+        wait::eventually(TIMEOUT, || node.client().run("CREATE DATABASE db"));
+        let api = Api::new(node.client(), "/prometheus/db");
+
+        let reply = api.post("query", &[("query", SLOW), ("timeout", asked)]);
+
+        assert_error(&reply, 503, "timeout", "");
+    }
+}
+
+#[test]
+fn running_query_is_listed_and_fails_when_it_is_killed() {
+    let sandbox = Sandbox::new();
+    let (node, api) = start(&sandbox);
+    let listed = || {
+        let rows = node.client().rows("", "SHOW QUERIES");
+        rows.into_iter()
+            .find(|row| row[1].as_str().unwrap().contains(SLOW))
+    };
+
+    let reply = thread::scope(|scope| {
+        let request = scope.spawn(|| api.query(SLOW, "1"));
+        let row = wait::until("the query is listed", TIMEOUT, listed);
+        assert_eq!(row[2], "db");
+        node.client().run(&format!("KILL QUERY {}", row[0]));
+        request.join().unwrap()
+    });
+
+    assert_error(&reply, 503, "unavailable", "query interrupted");
+    wait::until("the query is gone", TIMEOUT, || {
+        listed().is_none().then_some(())
+    });
+}
+
+#[test]
+fn expression_that_is_too_long_or_too_deep_is_refused_and_the_largest_allowed_works() {
+    let sandbox = Sandbox::new();
+    let (node, api) = start(&sandbox);
+    node.client().write("db", "m value=1 1");
+    let nested =
+        |open: &str, close: &str, count| format!("{}m{}", open.repeat(count), close.repeat(count));
+
+    for (open, close) in [
+        ("(", ")"),
+        ("-", ""),
+        ("abs(", ")"),
+        ("m+", ""),
+        ("m^", ""),
+        ("m or ", ""),
+    ] {
+        let reply = api.query(&nested(open, close, 5000), "1");
+        assert_error(&reply, 400, "bad_data", "more than 1000 operators");
+    }
+    for (open, close) in [
+        ("abs(", ")"),
+        ("sum(", ")"),
+        ("m*", ""),
+        ("m^", ""),
+        ("m or ", ""),
+    ] {
+        for count in [200, 1000] {
+            let reply = api.query(&nested(open, close, count), "1");
+            assert_error(&reply, 400, "bad_data", "more than 200 levels");
+        }
+        assert_eq!(
+            lines(&api.query(&nested(open, close, 199), "1")).len(),
+            1,
+            "{open}"
+        );
+    }
+    assert_eq!(lines(&api.query(&nested("(", ")", 1000), "1")), ["m{} 1"]);
+    assert_eq!(
+        lines(&api.query(&nested("last_over_time(", "[1s:1s])", 199), "1")),
+        ["m{} 1"]
+    );
+}
+
+#[test]
+fn subquery_of_a_billion_steps_is_refused_on_a_small_machine_and_the_node_goes_on() {
+    let sandbox = small_machine();
+    let (node, api) = start(&sandbox);
+    node.client()
+        .write("db", "m value=1 1\nm value=2 999999000000000");
+
+    for inner in [
+        "m",
+        "vector(time())",
+        "sum(m)",
+        "absent(nothing)",
+        "(m > scalar(m))",
+    ] {
+        let reply = api.query(
+            &format!("count_over_time({inner}[1000000s:1ms])"),
+            "1000000",
+        );
+        assert_error(&reply, 422, "execution", "query.memory_max_mb");
+    }
+
+    assert_eq!(lines(&api.query("m", "1")), ["m{} 1"]);
+}
+
+#[test]
+fn very_many_series_are_aggregated_on_a_small_machine_but_not_returned_at_every_step() {
+    const BATCH: usize = 10_000;
+    let count = setting::size(2 * BATCH, 1_000_000);
+    let sandbox = small_machine();
+    let (node, api) = start(&sandbox);
+    for first in (0..count).step_by(BATCH) {
+        let batch: String = (first..first + BATCH)
+            .map(|id| {
+                format!(
+                    "m,half={},pod={},shard={} value=1 1\n",
+                    id % 2,
+                    id % BATCH,
+                    id / BATCH
+                )
+            })
+            .collect();
+        // The node refuses writes while its memtables are full.
+        wait::eventually(TIMEOUT, || node.client().write("db", &batch));
+    }
+
+    let sums = api.query("sum by (half) (m)", "1");
+    let all_steps = api.post(
+        "query_range",
+        &[
+            ("query", "m"),
+            ("start", "1"),
+            ("end", "101"),
+            ("step", "0.01"),
+        ],
+    );
+    let some_series = api.get("series", &[("match[]", "m"), ("limit", "10")]);
+
+    assert_eq!(
+        lines(&sums),
+        [0, 1].map(|half| format!("{{half={half}}} {}", count / 2))
+    );
+    assert_error(&all_steps, 422, "execution", "query.memory_max_mb");
+    assert_eq!(data(&some_series).as_array().unwrap().len(), 10);
+    assert_eq!(
+        lines(&api.query("count(m)", "1")),
+        [format!("{{}} {count}")]
+    );
+}
