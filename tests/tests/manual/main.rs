@@ -11,6 +11,7 @@ mod figures;
 mod messages;
 mod migration;
 mod monitoring;
+mod promql;
 mod proxies;
 mod readme;
 mod repairs;
@@ -19,9 +20,9 @@ use process_tests::manual::{CodeBlock, IsolatedShell, assert_output_matches, duc
 use process_tests::node::find_files;
 
 /// The least number of blocks that are marked `sh run`. Lower it only when you remove such a block on purpose.
-const RUN_BLOCKS: usize = 148;
+const RUN_BLOCKS: usize = 151;
 /// The same for the blocks that are marked for any test, without the outputs.
-const TESTED_BLOCKS: usize = 332;
+const TESTED_BLOCKS: usize = 342;
 
 /// The names of all pages in `docs/` and its folders.
 fn pages() -> Vec<String> {
