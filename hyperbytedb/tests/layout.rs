@@ -313,6 +313,7 @@ fn edit_in_storage_rebuilds_only_the_crates_that_need_it() {
         "migration-node",
         "migration-protocol",
         "mirror",
+        "promql-reader",
         "query",
         "replication",
         "scheduler",

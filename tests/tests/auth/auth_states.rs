@@ -9,10 +9,13 @@ const ADMIN_TOKEN: &str = "Token root:pw";
 const CREATE_ROGUE_ADMIN: &str = "CREATE USER x WITH PASSWORD 'x' WITH ALL PRIVILEGES";
 
 /// Routes that require a user.
-const ROUTES: [(&str, &str, &str); 11] = [
+const ROUTES: [(&str, &str, &str); 14] = [
     ("GET", "/query?q=SHOW%20DATABASES", ""),
     ("POST", "/write?db=d", "m v=1 1"),
     ("POST", "/api/v2/write?bucket=d", "m v=1 1"),
+    ("GET", "/prometheus/d/api/v1/query?query=1", ""),
+    ("POST", "/prometheus/d/api/v1/write", "\0"),
+    ("POST", "/api/v1/warnings?q=DROP%20DATABASE%20d", ""),
     ("GET", "/api/v2/buckets", ""),
     ("GET", "/api/v1/session", ""),
     ("GET", "/metrics", ""),

@@ -139,6 +139,30 @@ const ROUTE_CASES: &[RouteCase] = &[
         "?",
         [401, 401, 403, 400, 403, 400, 400],
     ),
+    (
+        "GET",
+        "/prometheus/db/api/v1/query?query=1",
+        "",
+        [401, 401, 403, 200, 403, 200, 200],
+    ),
+    (
+        "GET",
+        "/prometheus/db/autogen/api/v1/labels",
+        "",
+        [401, 401, 403, 200, 403, 200, 200],
+    ),
+    (
+        "POST",
+        "/prometheus/db/api/v1/write",
+        "?",
+        [401, 401, 403, 403, 415, 415, 415],
+    ),
+    (
+        "POST",
+        "/api/v1/warnings?q=DROP+DATABASE+db",
+        "",
+        [401, 401, 403, 403, 403, 403, 200],
+    ),
 ];
 const DELETE_BODY: &str =
     r#"{"start":"1970-01-01T00:00:00Z","stop":"1970-01-01T00:00:01Z","predicate":""}"#;

@@ -69,7 +69,7 @@ fn slow_script() -> String {
 }
 
 /// Each kind of read, for the measurement `m`. Where it can, it first reads `a`.
-fn read_kinds() -> [ReadKind; 10] {
+fn read_kinds() -> [ReadKind; 11] {
     let select = || influxql("ann", "SELECT value FROM a, m", "FROM a, m");
     let export = |format| format!("/api/v1/export?format={format}&rp=autogen&measurement=m&day=0");
     // A Snappy literal that holds the protocol buffer for `{__name__="m"}` in the first half hour of 1970.
@@ -89,6 +89,11 @@ fn read_kinds() -> [ReadKind; 10] {
             body: remote_read.to_vec(),
             ..kind("ann", "/api/v1/prom/read?rp=autogen", "FROM db.autogen.")
         },
+        kind(
+            "ann",
+            "/prometheus/db/api/v1/query?time=1&query=sum(a)%2Bsum(m)",
+            "sum(a)+sum(m)",
+        ),
         kind("root", "/api/v1/export?lponly=true", "EXPORT lines"),
         kind("root", &export("parquet"), "EXPORT parquet"),
         kind("root", &export("iceberg_rows"), "EXPORT iceberg_rows"),

@@ -107,6 +107,12 @@ fn log_names_each_kind_of_refused_or_repaired_write_once_and_quotes_nothing() {
         ),
         (
             &operator,
+            "/prometheus/second/api/v1/write?db=hush",
+            b"hush",
+            r#"status=400 kind="body_format" route="/prometheus/{db}/api/v1/write" database="second""#,
+        ),
+        (
+            &operator,
             &by_id,
             b"hush s=\"hush\xfc\"",
             r#"send UTF-8 database="second" lines=1"#,

@@ -214,7 +214,11 @@ fn try_everything(caller: &Caller, fixture: &Fixture) {
 
     let parameters = format!("?db=first&bucket=first&q={}", url_encode("DELETE FROM m"));
     for route in all_routes() {
-        let target = route.replace("{id}", &fixture.id("first")) + &parameters;
+        let target = route
+            .replace("{id}", &fixture.id("first"))
+            .replace("{db}", "first")
+            .replace("{name}", "host")
+            + &parameters;
         for method in ["POST", "PUT", "PATCH", "DELETE"] {
             caller.send(method, &target, ALWAYS.as_bytes());
         }

@@ -36,6 +36,9 @@ const READS: &[(&str, &str, &str)] = &[
     ("GET", "/query?db=DB&q=SHOW+SERIES+FROM+RP.m", ""),
     ("GET", "/query?db=DB&rp=RP&q=SHOW+FIELD+KEYS", ""),
     ("POST", "/api/v1/prom/read?db=DB&rp=RP", REMOTE_READ),
+    ("GET", "/prometheus/DB/RP/api/v1/query?query=m&time=1", ""),
+    ("GET", "/prometheus/DB/RP/api/v1/query_range?query=m&start=1&end=2&step=1", ""),
+    ("GET", "/prometheus/DB/RP/api/v1/series?match[]=m", ""),
     ("GET", "/api/v1/sql?db=DB/RP&q=SELECT+*+FROM+m", ""),
     ("POST", "/api/v2/query", r#"{"query": "from(bucket: \"DB/RP\") |> range(start: 0)"}"#),
     ("GET", "/iceberg/v1/namespaces/DB%2FRP/tables/m", ""),
@@ -53,6 +56,7 @@ const WRITES: &[(&str, &str, &str)] = &[
     ("POST", "/api/v3/write_lp?db=DB/RP", "w v=1 1"),
     ("POST", "/api/v1/import?db=DB&rp=RP", "w v=1 1"),
     ("POST", "/api/v1/prom/write?db=DB&rp=RP", REMOTE_WRITE),
+    ("POST", "/prometheus/DB/RP/api/v1/write", REMOTE_WRITE),
     ("PATCH", "/api/v2/buckets/ID", "{}"),
 ];
 
@@ -72,6 +76,9 @@ const LISTINGS: &[&str] = &[
     "/query?db=DB&q=SHOW+SERIES+EXACT+CARDINALITY",
     "/query?db=DB&q=SELECT+*+FROM+m",
     "/query?db=DB&q=SELECT+*+FROM+m+GROUP+BY+*",
+    "/prometheus/DB/api/v1/labels",
+    "/prometheus/DB/api/v1/label/__name__/values",
+    "/prometheus/DB/api/v1/query?query=m&time=1",
     "/api/v1/sql?q=SELECT+name+FROM+system.tables",
     "/iceberg/v1/namespaces/DB%2FRP/tables",
 ];
