@@ -155,7 +155,7 @@ fn random_expressions_on_random_series_give_the_answers_of_prometheus() {
     let mut rng = SeededRng::new(random::seed());
     let pair = Pair::with_random_series(&mut rng);
     let mut generator = Generator::new(rng.next_u64());
-    let count = setting::size(400, 20_000);
+    let count = setting::size(300, 20_000);
 
     let mut asked = 0;
     while asked < count || !generator.uncovered().is_empty() {

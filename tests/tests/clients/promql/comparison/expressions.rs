@@ -129,9 +129,19 @@ impl Generator {
         }
     }
 
+    /// Until everything is covered, each expression has something that is not.
     pub fn expression(&mut self) -> String {
-        self.chosen.clear();
-        self.expand("#expression")
+        loop {
+            self.chosen.clear();
+            let text = self.expand("#expression");
+            let is_new = self
+                .chosen
+                .iter()
+                .any(|choice| self.uncovered.contains(choice));
+            if is_new || self.uncovered.is_empty() {
+                return text;
+            }
+        }
     }
 
     /// Notes that the last expression has had a value.
