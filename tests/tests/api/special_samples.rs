@@ -1,5 +1,7 @@
 //! Prometheus' stale markers, NaN and infinity, which the hidden field `__special__` stores.
 
+mod corrections;
+
 use process_tests::protobuf::{decompress, fields, take_varint};
 use process_tests::{Client, Node, Sandbox, tools};
 use serde_json::json;
@@ -221,6 +223,21 @@ fn dropping_the_field_value_drops_the_special_samples_too() {
 }
 
 #[test]
+fn dropping_the_field_value_drops_a_metric_with_only_special_samples() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    let client = node.client();
+    send(client, f64::is_nan);
+
+    let error = client.query_error("db", "ALTER MEASUREMENT up DROP FIELD value, misspelt");
+    assert!(error.contains("field not found: \"misspelt\""), "{error}");
+
+    client.run("ALTER MEASUREMENT up ON db DROP FIELD value");
+    assert_eq!(read_samples(client), []);
+    assert!(client.rows("db", "SHOW SERIES").is_empty());
+}
+
+#[test]
 fn special_field_can_be_dropped_but_not_altered() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);
@@ -267,16 +284,20 @@ fn special_samples_follow_a_delete_and_return_with_the_import_of_an_export() {
 }
 
 #[test]
-fn correction_that_renames_a_tag_moves_the_special_samples_too() {
-    let sandbox = Sandbox::new();
-    let node = start(&sandbox);
-    let client = node.client();
-    client.write("db", "up,pod=a value=1 1\nup,pod=a __special__=0i 2");
+fn prometheus_at_a_limit_is_not_advised_to_make_a_label_a_field() {
+    for setting in ["max_tag_values_per_measurement", "max_series_per_database"] {
+        let sandbox = Sandbox::new().with("cardinality", setting, "1");
+        let node = start(&sandbox);
+        let client = node.client();
+        client.write("db", "up,__name__=other value=1 1");
 
-    let statement = "UPDATE up SET pod = 'b' WHERE pod = 'a'";
-    let arguments = ["correct", "--db", "db", "--apply", "undo", statement];
-    tools::run(sandbox.command(&arguments).args(["--url", node.url()]));
+        let body = v1_body(&sample(1.0, 1));
+        let reply = client.send("POST", "/api/v1/prom/write?db=db", &[], &*body);
+        assert_eq!(reply.unwrap().status, 400);
 
-    let rows = client.rows("db", "SELECT pod, value, __special__ FROM up");
-    assert_eq!(json!(rows), json!([[1, "b", 1, null], [2, "b", null, 0]]));
+        let report = tools::run(&mut sandbox.command(&["clients", "--url", node.url()]));
+        assert!(report.contains("Shorten the retention"), "{report}");
+        assert!(report.contains(setting), "{report}");
+        assert!(!report.contains("make it a field"), "{report}");
+    }
 }

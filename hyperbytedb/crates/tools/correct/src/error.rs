@@ -109,6 +109,11 @@ pub enum StatementError {
     AssignedTime,
     #[error("a point needs a measurement, so _name cannot be NULL")]
     RemovedName,
+    #[error(
+        "the field __special__ has Prometheus's stale markers, NaN and infinity, and cannot be assigned; \
+         `SET __special__ = NULL` removes them"
+    )]
+    AssignedSpecialField,
     #[error("{0} is no condition; compare it with a value")]
     NoCondition(String),
     #[error("a condition cannot divide, as {0} does; multiply its other side instead")]

@@ -212,8 +212,14 @@ fn drop_fields(
             fields.len()
         )));
     }
-    // Otherwise, dropping a misspelled field would appear to succeed.
-    changes.resolve(|schema| check_fields_exist(schema, database, measurement, fields))?;
+
+    // Otherwise, dropping a misspelled field would appear to succeed. A metric that has only markers lacks `value`.
+    let mut required = fields.to_vec();
+    if fields.iter().any(|field| field == SPECIAL_FIELD) {
+        required.retain(|field| field != VALUE_FIELD);
+    }
+    changes.resolve(|schema| check_fields_exist(schema, database, measurement, &required))?;
+
     Ok(changes.apply(
         &SchemaChange::DropFields {
             database: database.to_string(),

@@ -3,9 +3,10 @@
 use std::fmt::Display;
 
 use clap::ValueEnum;
-use correction_protocol::Content;
+use correction_protocol::{Content, Tags};
 use influxql::quote_ident;
 use points::FieldType;
+use points::special::SPECIAL_FIELD;
 use serde::{Deserialize, Serialize};
 
 use super::number::Number;
@@ -67,6 +68,10 @@ pub fn bind_assignments(
         if key == Key::Measurement && value.is_none() {
             return Err(StatementError::RemovedName);
         }
+        // The node checks the codes of writes, but not those of corrections.
+        if name == SPECIAL_FIELD && !matches!(key, Key::Tag(_)) && value.is_some() {
+            return Err(StatementError::AssignedSpecialField);
+        }
         if assignments.iter().any(|earlier| earlier.key == key) {
             return Err(StatementError::AssignedTwice(quote_ident(name)));
         }
@@ -109,6 +114,17 @@ impl Assignment {
     /// Returns true if the assignment can give a point another series.
     pub fn changes_series(&self) -> bool {
         matches!(self.key, Key::Measurement | Key::Tag(_))
+    }
+
+    /// Returns true if the point is one of Prometheus' markers, and lacks only `value` to compute this field. The other
+    /// assignments must still apply to it, or a series would move without its end.
+    pub fn skips_marker(&self, tags: &Tags, fields: &Fields) -> bool {
+        matches!(self.key, Key::Field(_))
+            && fields.contains_key(SPECIAL_FIELD)
+            && self
+                .term
+                .as_ref()
+                .is_some_and(|term| term.lacks_only_value(tags, fields))
     }
 
     /// The type in which the field `name` stores the result. `old` has the point's fields, and `types` describes the field

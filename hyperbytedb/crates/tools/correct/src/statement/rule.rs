@@ -184,7 +184,9 @@ impl TableRule {
                 continue;
             };
             let Some(result) = *result else {
-                corrected.fields.remove(name);
+                if assignment.term.is_none() {
+                    corrected.fields.remove(name);
+                }
                 continue;
             };
 
@@ -281,12 +283,13 @@ impl<'a> SeriesRule<'a> {
             }));
         }
 
-        // `None` stands for NULL.
+        // `None` stands for NULL, or for an assignment that skips this point.
         let mut results = Vec::with_capacity(table.assignments.len());
         for assignment in &table.assignments {
             results.push(match &assignment.term {
                 None => None,
                 Some(term) => match term.evaluate(&self.series.tags, &point.fields)? {
+                    None if assignment.skips_marker(&self.series.tags, &point.fields) => None,
                     None => return Ok(Verdict::LacksOperand),
                     result => result,
                 },

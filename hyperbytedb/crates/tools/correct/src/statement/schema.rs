@@ -4,6 +4,7 @@ use correction_protocol::DatabaseDescription;
 use foldhash::{HashMap, HashSet};
 use influxql::ast::DataType;
 use points::FieldType;
+use points::special::{SPECIAL_FIELD, VALUE_FIELD};
 
 #[derive(Debug, Default)]
 pub struct Schema {
@@ -66,6 +67,13 @@ impl Schema {
                             types.declared = Some(field_type);
                         }
                     }
+                }
+
+                // Markers are samples of `value`, so a statement can name that field even if a metric has no numbers.
+                let has_field = |name: &str| table.fields.iter().any(|field| field.name == name);
+                if has_field(SPECIAL_FIELD) && !has_field(VALUE_FIELD) {
+                    let types = keys.fields.entry(VALUE_FIELD.to_string()).or_default();
+                    types.stored.push((policy.name.clone(), FieldType::Float));
                 }
             }
         }

@@ -8,6 +8,7 @@ use correction_protocol::{Content, Tags};
 use influxql::ast::{BinaryOp, DataType, Expr};
 use influxql::quote_ident;
 use points::FieldType;
+use points::special::VALUE_FIELD;
 
 use super::number::{Number, Operator};
 use super::schema::Schema;
@@ -107,6 +108,21 @@ impl Term {
             Self::Round(inner) => number_of(inner)?.map(Number::round),
         };
         Ok(result.map(Operand::Number))
+    }
+
+    /// Returns true if a term without a result would have one, if only the point had a number in the field `value`.
+    pub fn lacks_only_value(&self, tags: &Tags, fields: &Fields) -> bool {
+        let would_be_number = |term: &Term| {
+            matches!(term.evaluate(tags, fields), Ok(Some(Operand::Number(_))))
+                || term.lacks_only_value(tags, fields)
+        };
+
+        match self {
+            Self::Field(name) => &**name == VALUE_FIELD && !fields.contains_key(name),
+            Self::Arithmetic(_, left, right) => would_be_number(left) && would_be_number(right),
+            Self::Abs(inner) | Self::Round(inner) => would_be_number(inner),
+            Self::Literal(_) | Self::Tag(_) | Self::Absent => false,
+        }
     }
 
     /// Appends the tags and the fields that the term reads.

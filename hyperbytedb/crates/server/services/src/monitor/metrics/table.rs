@@ -200,7 +200,10 @@ const METRICS: &[Metric] = &[
         "Duration of a write in seconds: the time to decode it, wait for the WAL, and make its points visible to \
          queries.",
     ),
-    counter(names::PROMETHEUS_WRITES, "Requests to /api/v1/prom/write."),
+    counter(
+        names::PROMETHEUS_WRITES,
+        "Requests to /api/v1/prom/write and /prometheus/DB/api/v1/write.",
+    ),
     counter(names::PROMETHEUS_READS, "Requests to /api/v1/prom/read."),
     counter(
         engine::WAL_APPENDS,
