@@ -58,7 +58,7 @@ fn later_bad_line_leaves_a_command_that_moves_all_measurements_out_of_1970() {
         // A data frame of three months ago, in microseconds.
         let time = (now_seconds() - 90 * 86_400) * 1_000_000 + 1;
         let lines: Vec<String> = (0..measurement_count)
-            .map(|number| format!("m{number} v=1 {time}"))
+            .map(|number| format!("m{number} v=1 {time}\nm{number} v=2 {}", time + 1))
             .collect();
         for body in [&lines[0], &lines[1..].join("\n"), "broken"] {
             write(client, "frame", "any", "/write?db=d", body);

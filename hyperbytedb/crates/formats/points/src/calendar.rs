@@ -2,8 +2,10 @@
 
 use chrono::{DateTime, SecondsFormat};
 
+/// A minute in nanoseconds.
+pub const MINUTE_NS: i64 = 60_000_000_000;
 /// An hour in nanoseconds.
-pub const HOUR_NS: i64 = 3_600_000_000_000;
+pub const HOUR_NS: i64 = 60 * MINUTE_NS;
 /// A day of UTC in nanoseconds.
 pub const DAY_NS: i64 = 24 * HOUR_NS;
 /// A week of UTC in nanoseconds.

@@ -50,7 +50,7 @@ impl Precision {
     }
 
     /// The length of the unit in nanoseconds.
-    pub fn nanoseconds(self) -> i64 {
+    pub const fn nanoseconds(self) -> i64 {
         match self {
             Precision::Nanosecond => 1,
             Precision::Microsecond => 1_000,

@@ -3,12 +3,11 @@
 //! Imported history, a forecast and a buffer look the same as a wrong clock. This is therefore a warning beside the client
 //! and no problem, and it ends with the next write whose times are right.
 
-use points::calendar::HOUR_NS;
+use points::calendar::{DAY_NS, HOUR_NS, MINUTE_NS};
 use points::duration::format_go_duration;
 
-const MINUTE_NS: i64 = HOUR_NS / 60;
 /// A client that counts from its start has times before this.
-const END_OF_1970_NS: i64 = 365 * 24 * HOUR_NS;
+const END_OF_1970_NS: i64 = 365 * DAY_NS;
 /// Agents collect points for some minutes before they send them.
 const MAX_LAG_NS: i64 = 20 * MINUTE_NS;
 const MAX_LEAD_NS: i64 = 5 * MINUTE_NS;
@@ -22,10 +21,10 @@ fn round(value: i64, step: i64) -> i64 {
 }
 
 fn describe_distance(distance_ns: i64) -> String {
-    match distance_ns / (24 * HOUR_NS) {
+    match distance_ns / DAY_NS {
         0..2 => format_go_duration(round(distance_ns, MINUTE_NS)),
         days @ 2..730 => format!("{days} days"),
-        days => format!("{} years", days / 365),
+        days => format!("{} years", round(days, 365) / 365),
     }
 }
 

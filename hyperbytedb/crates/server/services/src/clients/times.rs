@@ -5,7 +5,7 @@ use points::{Batch, Precision};
 
 use super::Problem;
 
-const SECOND_NS: i64 = 1_000_000_000;
+const SECOND_NS: i64 = Precision::Second.nanoseconds();
 /// A time is near the present from this long before it until a day after it.
 const NEAR_PAST_NS: i64 = 30 * 24 * HOUR_NS;
 const NEAR_FUTURE_NS: i64 = 24 * HOUR_NS;
@@ -39,7 +39,7 @@ pub(super) fn fitting_precision(timestamp: i64, now_ns: i64) -> Option<Precision
 ///
 /// Only the newest of the old times can show a wrong unit. Real history that begins in 1970 passes through times that
 /// would be near the present in another unit, but does not end there. Much of that January would be an earlier year in
-/// another unit, so those times count only if they have fractions of seconds, which history of that age has not.
+/// another unit, so those times count only if they look like a data frame.
 fn meant_precision(
     times: &[i64],
     newest_old_ns: i64,
@@ -47,14 +47,20 @@ fn meant_precision(
     now_ns: i64,
 ) -> Option<Precision> {
     let timestamp = newest_old_ns / given.nanoseconds();
-    let has_fraction = |time: &i64| *time <= newest_old_ns && time % SECOND_NS != 0;
 
     fitting_precision(timestamp, now_ns)
         .or_else(|| {
             precision_since(timestamp, EARLIEST_HISTORY_NS, now_ns)
-                .filter(|_| times.iter().any(has_fraction))
+                .filter(|_| is_like_data_frame(times, newest_old_ns, given))
         })
         .filter(|fitting| fitting.nanoseconds() > given.nanoseconds())
+}
+
+/// History of 1970 has no fractions of seconds. A board that counts from its start has them, but it names its unit, or sends
+/// one time with each write.
+fn is_like_data_frame(times: &[i64], newest_old_ns: i64, given: Precision) -> bool {
+    let is_earlier_fraction = |time: &i64| *time < newest_old_ns && time % SECOND_NS != 0;
+    given == Precision::Nanosecond && times.iter().any(is_earlier_fraction)
 }
 
 /// What the timestamps of one write say about its client.
@@ -158,6 +164,17 @@ mod tests {
         let mut check = TimeCheck::default();
         check.add("m", &[i64::MAX], Precision::Hour, -1);
         assert!(check.problem.is_some());
+    }
+
+    #[test]
+    fn board_that_counts_from_its_start_is_not_taken_for_history_in_another_unit() {
+        let count = 1_209_600_123;
+        assert_eq!(find(&[count, count], Precision::Nanosecond), None);
+
+        for given in [Precision::Microsecond, Precision::Millisecond] {
+            let times = [count - 1000, count].map(|count| count * given.nanoseconds());
+            assert_eq!(find(&times, given), None);
+        }
     }
 
     #[test]
