@@ -2,6 +2,7 @@
 
 use daemon::shell::shell_quote;
 use influxql::quote_ident;
+use points::calendar::MINUTE_NS;
 use points::duration::format_go_duration;
 use points::{FieldType, Precision};
 use storage::{RejectionKind, TypeConflict, shell_flag};
@@ -9,7 +10,6 @@ use storage::{RejectionKind, TypeConflict, shell_flag};
 use super::problem::Measurements;
 use super::{Destination, LastProblem, LineFault, Problem, Protocol, Sender, SenderLogin};
 
-const MINUTE_NS: i64 = 60_000_000_000;
 /// A correction moves only the points that arrive in this range, the years 2001 to 2096. Points in other wrong units stay.
 const CORRECTED_RANGE_SECS: [i64; 2] = [1_000_000_000, 4_000_000_000];
 
@@ -45,7 +45,7 @@ pub fn explain(sender: &Sender<'_>, last: &LastProblem) -> Explanation {
         Problem::NotDefaultPolicy { policy } => not_default_policy(policy, sender, destination),
         Problem::Malformed(fault) => malformed(*fault, sender.protocol),
         Problem::TypeConflict(conflict) => type_conflict(conflict),
-        Problem::Rejected(kind) => rejection(*kind, destination),
+        Problem::Rejected(kind) => rejection(*kind, destination, sender.protocol),
         Problem::WrongUnit {
             given,
             fitting,
@@ -354,7 +354,11 @@ fn type_conflict(conflict: &TypeConflict) -> Explanation {
     )
 }
 
-fn rejection(kind: RejectionKind, destination: Option<&Destination>) -> Explanation {
+fn rejection(
+    kind: RejectionKind,
+    destination: Option<&Destination>,
+    protocol: Protocol,
+) -> Explanation {
     let policy = destination.map_or("the retention policy".to_string(), |destination| {
         format!("the retention policy {:?}", destination.policy)
     });
@@ -402,6 +406,17 @@ fn rejection(kind: RejectionKind, destination: Option<&Destination>) -> Explanat
         RejectionKind::MeasurementLimit => limit(
             "the database has reached its limit of measurements",
             "Keep ids out of the names of measurements, or raise cardinality.max_measurements_per_database.",
+        ),
+        // Prometheus cannot make a label a field.
+        RejectionKind::SeriesLimit if protocol == Protocol::Prometheus => limit(
+            "the database has reached its limit of series",
+            "Shorten the retention, drop metrics with write_relabel_configs in Prometheus, or raise \
+             cardinality.max_series_per_database.",
+        ),
+        RejectionKind::TagValueLimit if protocol == Protocol::Prometheus => limit(
+            "a label has reached its limit of values",
+            "Shorten the retention, or give the node more memory: Prometheus's series may exceed this limit until they fill \
+             it. If the configuration sets cardinality.max_tag_values_per_measurement, raise or remove that setting instead.",
         ),
         RejectionKind::SeriesLimit => limit(
             "the database has reached its limit of series",
