@@ -129,7 +129,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("query", &["holt-winters", "influxql", "points", "re2-syntax", "storage", "time-zones"]),
     ("flux-reader", &["flux", "query", "storage"]),
     ("promql", &["re2-syntax"]),
-    ("promql-reader", &["points", "promql", "query", "storage"]),
+    ("promql-reader", &["influxql", "points", "promql", "query", "storage"]),
     ("config", &["http-common", "influxdb-conf", "influxql", "listener-formats", "points", "secured-marker"]),
     ("storage-settings", &["config", "s3", "storage"]),
     ("export-protocol", &["points"]),

@@ -31,10 +31,9 @@ use tower::Service;
 use super::admin::backup::ActiveBackups;
 use super::admin::compaction::{self, CompactionQueue};
 use super::admin::precautions::Precautions;
-use super::admin::warnings;
 use super::admin::{
     backup, cardinality, clients, cluster, correct, files, iceberg, import, merge, migration,
-    monitoring, repair, session,
+    monitoring, repair, session, warnings,
 };
 use super::client_writes::ClientWrites;
 use super::common::compress::compress;
@@ -366,6 +365,10 @@ impl RouteBackends {
         )
     }
 
+    fn takeover_notice(&self, request: &HttpRequest) -> Result<HttpResponse, HttpError> {
+        super::admin::takeover::handle(&self.takeover, &request.method)
+    }
+
     fn list_continuous_queries(&self) -> HttpResponse {
         let list = tokio::task::block_in_place(|| self.continuous_queries.to_json());
         json(StatusCode::OK, &list)
@@ -428,9 +431,7 @@ impl RouteBackends {
             RouteAction::LogLevel => monitoring::log_level(&request.method, parameters),
             RouteAction::Precautions => Ok(self.precautions.describe(&self.backups)),
             RouteAction::Warnings => Box::pin(warnings::preview(engine, request)).await,
-            RouteAction::Takeover => {
-                super::admin::takeover::handle(&self.takeover, &request.method)
-            }
+            RouteAction::Takeover => self.takeover_notice(request),
             RouteAction::Session => Ok(self.describe_session(request)),
             RouteAction::Statements => {
                 monitoring::statements(&request.method, parameters, &self.statements)

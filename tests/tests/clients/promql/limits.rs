@@ -163,3 +163,27 @@ fn very_many_series_are_aggregated_on_a_small_machine_but_not_returned_at_every_
         [format!("{{}} {count}")]
     );
 }
+
+#[test]
+fn short_expression_with_huge_patterns_or_labels_is_refused_before_it_takes_the_memory() {
+    let sandbox = small_machine();
+    let (node, api) = start(&sandbox);
+    node.client().write("db", "m,h=a value=1 1");
+
+    for (matcher, count, part) in [
+        (r"h!~`\pL{100}`,", 100, "the patterns are too large"),
+        ("h='a',", 1001, "more than 1000 operators"),
+        (" ", 300_000, "more than 256 KiB"),
+    ] {
+        let reply = api.query(&format!("m{{{}}}", matcher.repeat(count)), "1");
+        assert_error(&reply, 400, "bad_data", part);
+    }
+
+    // Each of these labels would have terabytes.
+    let join = format!(", 'h', ''{})", ", 'h'".repeat(2000));
+    let replace = format!(", 'h', '{}', 'h', '.*')", "$0".repeat(2000));
+    for (open, close) in [("label_join(", join), ("label_replace(", replace)] {
+        let reply = api.query(&format!("{}m{}", open.repeat(4), close.repeat(4)), "1");
+        assert_error(&reply, 422, "execution", "select fewer series");
+    }
+}

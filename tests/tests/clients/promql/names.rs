@@ -1,6 +1,6 @@
 //! The metrics that the points of line protocol become.
 
-use process_tests::Sandbox;
+use process_tests::{Sandbox, tools};
 use serde_json::json;
 
 use super::{assert_error, data, lines, start};
@@ -82,6 +82,10 @@ fn fields_with_the_same_name_and_labels_fail_until_a_matcher_chooses_one() {
             r#"the field "open" of the measurement "net_tcp""#,
         );
     }
+    assert_eq!(
+        lines(&api.query("absent(nothing{__field__='open'})", "1")),
+        ["{} 1"]
+    );
     for (matchers, expected) in [
         ("host='b'", "net_tcp_open{host=b} 3"),
         ("__field__='tcp_open'", "net_tcp_open{host=a} 1"),
@@ -99,14 +103,25 @@ fn series_that_differ_only_in_their_tag_name_fail_instead_of_counting_twice() {
     let sandbox = Sandbox::new();
     let (node, api) = start(&sandbox);
     node.client()
-        .write("db", "up,job=a value=1 1\nup,__name__=up,job=a value=1 1");
+        .write("db", "up,job=a value=1 1\nup,__name__=up,job=a value=1 2");
 
+    let refusal = api.query("sum(up)", "1");
     assert_error(
-        &api.query("sum(up)", "1"),
+        &refusal,
         422,
         "execution",
         "differ only in their tag __name__",
     );
+
+    let message = refusal.json()["error"].take();
+    let (_, statement) = message
+        .as_str()
+        .unwrap()
+        .split_once("the statement ")
+        .unwrap();
+    let mut correct = sandbox.command(&["correct", "--db", "db", "--apply", "undo", statement]);
+    tools::run(correct.args(["--url", node.url()]));
+    assert_eq!(lines(&api.query("sum(up)", "1")), ["{} 1"]);
 }
 
 #[test]
@@ -129,6 +144,71 @@ fn last_point_of_each_millisecond_counts_in_memory_and_in_files() {
             lines(&api.query("m[1ms]", "1.001")),
             ["m{} 5@1.001"],
             "{place}"
+        );
+        node.client().flush();
+    }
+}
+
+#[test]
+fn patterns_have_the_syntax_of_go_and_one_matcher_must_need_a_label() {
+    let sandbox = Sandbox::new();
+    let (node, api) = start(&sandbox);
+    node.client().write("db", "m,h=web-1.x value=1 1");
+
+    for pattern in [
+        r"[\w-.]+",
+        r"[\w.-]{1,253}",
+        r"[[w]eb.*",
+        r"\Qweb-1.\Ex",
+        r"\Qweb-1.x",
+        r"\167eb.*",
+        r"(?P<n>a)|(?P<n>web.*)",
+    ] {
+        let found = api.query(&format!("{{h=~ # comment\n`{pattern}`}}"), "1");
+        assert_eq!(lines(&found), ["m{h=web-1.x} 1"], "{pattern}");
+        assert!(
+            lines(&api.query(&format!("m{{h!~`{pattern}`}}"), "1")).is_empty(),
+            "{pattern}"
+        );
+    }
+
+    assert_eq!(lines(&api.query("{h!~''}", "1")).len(), 1);
+    for selector in ["{h=~'.*'}", "{h!~'a'}", "{h=~'a|', g=''}"] {
+        assert_error(
+            &api.query(selector, "1"),
+            400,
+            "bad_data",
+            "non-empty matcher",
+        );
+    }
+    for selector in ["m{h=~}", "m{h=~a}", "m{h=~5, g='a'}", "m =~ 'a'"] {
+        assert_error(&api.query(selector, "1"), 400, "bad_data", "parse error");
+    }
+}
+
+#[test]
+fn field_whose_type_has_changed_has_all_its_numbers_and_booleans() {
+    const MONTH_S: u64 = 30 * 86_400;
+    let sandbox = Sandbox::new();
+    let (node, api) = start(&sandbox);
+    let months = ["true", "3i", "\"text\"", "2.5", "false"];
+    for (month, value) in (1..).zip(months) {
+        node.client()
+            .write("db", &format!("m f={value} {}000000000", month * MONTH_S));
+    }
+    node.client().write(
+        "db",
+        &format!("n f=true 1\nn f=\"text\" {MONTH_S}000000000"),
+    );
+
+    for place in ["memory", "files"] {
+        let end = (5 * MONTH_S).to_string();
+        let expected = "m_f{} 1@2592000 3@5184000 2.5@10368000 0@12960000";
+        assert_eq!(lines(&api.query("m_f[1y]", &end)), [expected], "{place}");
+        assert_eq!(lines(&api.query("n_f[1y]", &end)), ["n_f{} 1@0"], "{place}");
+        assert_eq!(
+            data(&api.get("label/__name__/values", &[])),
+            json!(["m_f", "n_f"])
         );
         node.client().flush();
     }

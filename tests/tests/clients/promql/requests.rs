@@ -134,6 +134,8 @@ fn what_prometheus_keeps_behind_feature_flags_is_refused_by_name() {
         ),
         ("step()", "step"),
         ("m + fill(0) m", "fill"),
+        ("rate(m[1m] anchored)", "anchored"),
+        ("m smoothed", "smoothed"),
         ("m{id='a' or id='b'}", "`or` between matchers"),
     ] {
         assert_error(
@@ -161,8 +163,6 @@ fn known_gaps_of_the_parser_are_parse_errors_and_their_replacements_work() {
     for (refused, replacement) in [
         ("m offset 0s", "m offset 0"),
         ("m < 1_000", "m < 1000"),
-        (r"m{id=~`\Qa.b\E`}", r"m{id=~`a\.b`}"),
-        (r"m{id=~`\141.b`}", r"m{id=~`\x61.b`}"),
         ("m[1m+30s]", "m[1m30s]"),
     ] {
         assert_error(&api.query(refused, "1"), 400, "bad_data", "parse error");

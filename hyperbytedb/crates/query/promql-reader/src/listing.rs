@@ -76,7 +76,7 @@ impl PolicyReader<'_> {
         for matchers in request.selectors.iter().filter(|_| !time.is_empty()) {
             let matchers = Matchers::compile(matchers)?;
             for candidate in self.candidates(&matchers) {
-                let Some(source) = self.source(&candidate, &matchers, time)? else {
+                let Some(source) = self.source(&candidate, &matchers)? else {
                     continue;
                 };
 

@@ -1,11 +1,12 @@
 //! The names and labels that fields and series have in PromQL. The names are those that Telegraf gives them.
 
-use points::special::VALUE_FIELD;
-use promql::{Labels, NAME_LABEL};
+use points::special::{STALE_MARKER, VALUE_FIELD};
+use promql::{FIELD_LABEL, Labels, NAME_LABEL};
 use storage::tag_pairs;
 
-/// A matcher on this label chooses between fields that have the same name as metrics. No result has it.
-pub const FIELD_LABEL: &str = "__field__";
+// The evaluator knows no storage, so it has a stale marker of its own.
+const _: () = assert!(promql::STALE.to_bits() == STALE_MARKER.to_bits());
+
 /// Telegraf stores what it scrapes from Prometheus' exporters as the fields of this measurement.
 const UNPREFIXED_MEASUREMENT: &str = "prometheus";
 

@@ -8,6 +8,7 @@ use arrow_array::Array;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use foldhash::HashMap;
+use influxql::{quote_ident, quote_string};
 use points::special::special_sample;
 use promql::{Labels, Plan, Samples, Selector, SeriesVisitor, Storage};
 use query::error::QueryError;
@@ -73,6 +74,7 @@ impl<'a> NodeStorage<'a> {
 
     fn add_selection(&mut self, selector: &Selector) -> Result<(), QueryError> {
         let time = selector_span(selector);
+        self.policy.context.check()?;
         let matchers = Matchers::compile(&selector.matchers)?;
         let mut sources = Vec::new();
 
@@ -81,7 +83,7 @@ impl<'a> NodeStorage<'a> {
             // If a field is altered before the snapshot is taken, the next attempt looks up the fields that it has.
             loop {
                 let looked_up_at = Instant::now();
-                let Some(source) = self.policy.source(candidate, &matchers, time)? else {
+                let Some(source) = self.policy.source(candidate, &matchers)? else {
                     break;
                 };
                 if self
@@ -120,6 +122,7 @@ impl Storage for NodeStorage<'_> {
         } = &self.selections[selector];
         let context = self.policy.context;
         let mut buffer = SampleBuffer::default();
+        let may_repeat_labels = self.policy.may_repeat_labels(sources);
         let mut seen = HashMap::default();
         let mut memory = Reservation::new(context);
 
@@ -143,19 +146,22 @@ impl Storage for NodeStorage<'_> {
                 };
 
                 for metric in &source.metrics {
-                    let (values, special) = (points(metric.field), points(metric.special_field));
-                    let row_count: usize = values
+                    let fields =
+                        [metric.numbers, metric.booleans, metric.special_field].map(points);
+                    let row_count: usize = fields
                         .iter()
-                        .chain(&special)
+                        .flatten()
                         .map(|points| points.times.len())
                         .sum();
                     let bytes = buffer.bytes_for(row_count) + seen.len() * SEEN_SERIES_BYTES;
                     memory.track(bytes).map_err(to_promql)?;
 
-                    let samples = buffer.fill(values, special);
+                    let samples = buffer.fill(fields);
                     if !samples.times.is_empty() {
                         let labels = series_labels(&metric.name, &series.key);
-                        check_unique(&mut seen, &labels, (source, metric))?;
+                        if may_repeat_labels {
+                            check_unique(&mut seen, &labels, (source, metric))?;
+                        }
                         visit(labels, samples)?;
                     }
                 }
@@ -192,21 +198,23 @@ fn check_unique<'s>(
     };
 
     let [first, second] = [earlier, origin].map(|(source, metric)| {
-        let field = source.field_name(metric);
         format!(
-            "the field {field:?} of the measurement {:?}",
-            source.table.measurement
+            "the field {:?} of the measurement {:?}",
+            metric.field_name, source.table.measurement
         )
     });
     let message = if first == second {
+        let measurement = &origin.0.table.measurement;
         format!(
-            "{first} has two series with the labels {labels:?}, which differ only in their tag __name__; give both the same \
-             tag with `hyperbytedb correct`"
+            "{first} has two series with the labels {labels:?}, which differ only in their tag __name__ or __field__; give \
+             both the same tag with `hyperbytedb correct`, as in the statement UPDATE {} SET __name__ = {}",
+            quote_ident(measurement),
+            quote_string(measurement)
         )
     } else {
         format!(
             "{labels:?} is both {first} and {second}; choose one with a matcher such as __field__={:?}",
-            origin.0.field_name(origin.1)
+            origin.1.field_name
         )
     };
     Err(promql::Error::Execution(message))
@@ -224,25 +232,30 @@ impl SampleBuffer {
         row_count.max(self.times.capacity()) * size_of::<(i64, f64)>()
     }
 
-    /// Merges the two fields of a metric. Of the points in one millisecond, the last is its sample.
-    fn fill(&mut self, values: Option<&FieldPoints>, special: Option<&FieldPoints>) -> Samples<'_> {
+    /// Merges the fields of a metric. Of the points in one millisecond, the last is its sample.
+    fn fill(&mut self, [numbers, booleans, special]: [Option<&FieldPoints>; 3]) -> Samples<'_> {
         self.times.clear();
         self.values.clear();
-        let mut special = special.into_iter().flat_map(special_points).peekable();
+        let mut others: Vec<(i64, f64)> = special.into_iter().flat_map(special_points).collect();
+        if let (Some(_), Some(points)) = (numbers, booleans) {
+            for_each_number(points, |time_ns, value| others.push((time_ns, value)));
+            others.sort_by_key(|(time_ns, _)| *time_ns);
+        }
+        let mut others = others.into_iter().peekable();
 
-        if let Some(points) = values {
+        if let Some(points) = numbers.or(booleans) {
             self.times.reserve_exact(points.times.len());
             self.values.reserve_exact(points.times.len());
             for_each_number(points, |time_ns, value| {
                 while let Some((earlier_ns, sample)) =
-                    special.next_if(|(other_ns, _)| *other_ns <= time_ns)
+                    others.next_if(|(other_ns, _)| *other_ns <= time_ns)
                 {
                     self.push(earlier_ns, sample);
                 }
                 self.push(time_ns, value);
             });
         }
-        special.for_each(|(time_ns, sample)| self.push(time_ns, sample));
+        others.for_each(|(time_ns, sample)| self.push(time_ns, sample));
 
         Samples {
             times: &self.times,

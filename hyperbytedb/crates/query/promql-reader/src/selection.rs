@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use points::special::{SPECIAL_FIELD, VALUE_FIELD};
-use promql::{Matcher, NAME_LABEL};
+use promql::{FIELD_LABEL, Matcher, NAME_LABEL};
 use query::error::QueryError;
 use query::expression::TextPattern;
 use query::scan::{FieldRef, FieldType, TableName, TimeSpan};
@@ -11,7 +11,7 @@ use query::window::ALL_TIMES;
 use storage::{FieldSelection, SeriesFilter};
 
 use crate::PolicyReader;
-use crate::metrics::{FIELD_LABEL, is_label, metric_name, possible_sources};
+use crate::metrics::{is_label, metric_name, possible_sources};
 
 pub const MILLISECOND_NS: i64 = 1_000_000;
 /// The number of metrics that a warning suggests.
@@ -123,8 +123,11 @@ impl<'a> Matchers<'a> {
 /// A field as a metric.
 pub struct Metric {
     pub name: String,
-    /// An index into [`Source::fields`]. It is `None` for a `value` that has only had markers so far.
-    pub field: Option<usize>,
+    pub field_name: String,
+    /// An index into [`Source::fields`]. It is `None` for a field that has never had a number.
+    pub numbers: Option<usize>,
+    /// A field can have numbers in one shard group and booleans in another, and a scan reads one of these types at a time.
+    pub booleans: Option<usize>,
     /// The index of the field with its markers, NaNs and infinities.
     pub special_field: Option<usize>,
 }
@@ -138,22 +141,41 @@ pub struct Source {
 }
 
 impl Source {
-    pub fn field_name(&self, metric: &Metric) -> &str {
-        metric
-            .field
-            .map_or(VALUE_FIELD, |index| &self.fields[index].name)
-    }
-
     pub fn memory_bytes(&self) -> usize {
         // A metric's name is at least as long as that of its field.
         let metric_bytes =
-            |metric: &Metric| size_of::<(Metric, FieldRef)>() + 2 * metric.name.len();
+            |metric: &Metric| size_of::<(Metric, FieldRef)>() + 3 * metric.name.len();
         size_of::<Self>() + self.metrics.iter().map(metric_bytes).sum::<usize>()
     }
 
-    fn add_field(&mut self, name: String, field_type: FieldType) -> Option<usize> {
+    fn add_field(&mut self, name: &str, field_type: FieldType) -> usize {
+        let name = name.to_string();
         self.fields.push(FieldRef { name, field_type });
-        Some(self.fields.len() - 1)
+        self.fields.len() - 1
+    }
+
+    /// Does nothing for a field that has only had strings.
+    fn add_metric(&mut self, name: String, field: &str, types: &[FieldType]) {
+        let is_numeric =
+            |field_type: &&FieldType| !matches!(field_type, FieldType::String | FieldType::Boolean);
+        let numeric_type = types
+            .iter()
+            .filter(is_numeric)
+            .copied()
+            .reduce(|_, _| FieldType::Float);
+        let has_booleans = types.contains(&FieldType::Boolean);
+        if numeric_type.is_none() && !has_booleans {
+            return;
+        }
+
+        let metric = Metric {
+            name,
+            field_name: field.to_string(),
+            numbers: numeric_type.map(|field_type| self.add_field(field, field_type)),
+            booleans: has_booleans.then(|| self.add_field(field, FieldType::Boolean)),
+            special_field: None,
+        };
+        self.metrics.push(metric);
     }
 }
 
@@ -187,20 +209,29 @@ impl PolicyReader<'_> {
             .collect()
     }
 
-    /// The selected fields with the types that they have within `time`. Returns none if no series can match.
+    /// The selected fields, each with all the types that it has had. Returns none if no series can match.
     fn fields(
         &self,
         table: &TableName,
         selection: FieldSelection<'_>,
         matchers: &Matchers<'_>,
-        time: TimeSpan,
-    ) -> Result<Vec<(String, FieldType)>, QueryError> {
+    ) -> Vec<(String, Vec<FieldType>)> {
         let info = self.schema.table(table, selection);
-        match info.filter(|info| matchers.needed_tags.iter().all(|tag| info.has_tag(tag))) {
-            None => Ok(Vec::new()),
-            Some(info) if info.other_types.is_empty() => Ok(info.fields),
-            Some(_) => self.schema.fields_in(table, time, selection, self.context),
-        }
+        let Some(info) =
+            info.filter(|info| matchers.needed_tags.iter().all(|tag| info.has_tag(tag)))
+        else {
+            return Vec::new();
+        };
+
+        let with_types = |(field, resolved_type): (String, FieldType)| {
+            let others = info.other_types.iter().filter(|(other, _)| *other == field);
+            let types = others
+                .map(|(_, other_type)| *other_type)
+                .chain([resolved_type])
+                .collect();
+            (field, types)
+        };
+        info.fields.into_iter().map(with_types).collect()
     }
 
     /// Returns `None` if the measurement has no matching metric.
@@ -208,7 +239,6 @@ impl PolicyReader<'_> {
         &self,
         (table, only_field): &(TableName, Option<&str>),
         matchers: &Matchers<'_>,
-        time: TimeSpan,
     ) -> Result<Option<Source>, QueryError> {
         self.context.check()?;
         let measurement = &table.measurement;
@@ -226,25 +256,17 @@ impl PolicyReader<'_> {
             fields: Vec::new(),
             metrics: Vec::new(),
         };
-        for (field, field_type) in self.fields(table, selection, matchers, time)? {
+        for (field, types) in self.fields(table, selection, matchers) {
             let name = metric_name(measurement, &field);
-            if field != SPECIAL_FIELD
-                && field_type != FieldType::String
-                && matchers.accepts(&name, &field)
-            {
-                let field = source.add_field(field, field_type);
-                source.metrics.push(Metric {
-                    name,
-                    field,
-                    special_field: None,
-                });
+            if field != SPECIAL_FIELD && matchers.accepts(&name, &field) {
+                source.add_metric(name, &field, &types);
             }
         }
 
         if only_field.is_none_or(|field| field == VALUE_FIELD)
             && matchers.accepts(measurement, VALUE_FIELD)
         {
-            self.add_special_field(&mut source, matchers, time)?;
+            self.add_special_field(&mut source, matchers);
         }
         if source.metrics.is_empty() {
             return Ok(None);
@@ -254,35 +276,44 @@ impl PolicyReader<'_> {
         Ok(Some(source))
     }
 
-    fn add_special_field(
-        &self,
-        source: &mut Source,
-        matchers: &Matchers<'_>,
-        time: TimeSpan,
-    ) -> Result<(), QueryError> {
+    fn add_special_field(&self, source: &mut Source, matchers: &Matchers<'_>) {
         let names = BTreeSet::from([SPECIAL_FIELD]);
-        let found = self.fields(&source.table, FieldSelection::Named(&names), matchers, time)?;
-        let Some((field, FieldType::Integer)) = found.into_iter().next() else {
-            return Ok(());
-        };
+        let found = self.fields(&source.table, FieldSelection::Named(&names), matchers);
+        if !found
+            .iter()
+            .any(|(_, types)| types.contains(&FieldType::Integer))
+        {
+            return;
+        }
 
-        let special_field = source.add_field(field, FieldType::Integer);
-        let name = &source.table.measurement;
-        let fields = &source.fields;
-        let is_value = |metric: &&mut Metric| {
-            metric
-                .field
-                .is_some_and(|index| fields[index].name == VALUE_FIELD)
-        };
-        match source.metrics.iter_mut().find(is_value) {
+        let special_field = Some(source.add_field(SPECIAL_FIELD, FieldType::Integer));
+        match source
+            .metrics
+            .iter_mut()
+            .find(|metric| metric.field_name == VALUE_FIELD)
+        {
             Some(metric) => metric.special_field = special_field,
             None => source.metrics.push(Metric {
-                name: name.clone(),
-                field: None,
+                name: source.table.measurement.clone(),
+                field_name: VALUE_FIELD.to_string(),
+                numbers: None,
+                booleans: None,
                 special_field,
             }),
         }
-        Ok(())
+    }
+
+    /// Returns false if no two series of these sources can have the same labels.
+    pub(crate) fn may_repeat_labels(&self, sources: &[Source]) -> bool {
+        let [source] = sources else {
+            return true;
+        };
+
+        let info = self
+            .schema
+            .table(&source.table, FieldSelection::Named(&BTreeSet::new()));
+        source.metrics.len() > 1
+            || info.is_none_or(|info| !info.tag_keys.iter().all(|tag| is_label(tag)))
     }
 
     /// Says which metrics there are instead, if `metric` is a field of texts, or a measurement without the field `value`.

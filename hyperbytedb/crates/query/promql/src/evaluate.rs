@@ -372,16 +372,18 @@ impl<'a> Evaluator<'a> {
     }
 
     fn relabel(&self, relabeling: &Relabeling, input: &Vector, sink: &mut Sink<'_>) -> Result<()> {
-        let apply = |series: Series| Series {
-            labels: relabeling.apply(series.labels),
-            values: series.values,
+        let apply = |series: Series| -> Result<Series> {
+            Ok(Series {
+                labels: relabeling.apply(series.labels, self.storage)?,
+                values: series.values,
+            })
         };
         if matches!(relabeling, Relabeling::DropName) && input.has_one_name {
-            return self.vector(input, &mut |series| sink(apply(series)));
+            return self.vector(input, &mut |series| sink(apply(series)?));
         }
 
         let mut results: Groups<'_, Values> = Groups::new(self.storage);
-        self.vector(input, &mut |series| results.merge(apply(series)))?;
+        self.vector(input, &mut |series| results.merge(apply(series)?))?;
         results.emit_all(sink)
     }
 

@@ -7,7 +7,8 @@ use re2_syntax::{parse_template, translate_regex_for_search};
 use regex::Regex;
 
 use crate::Labels;
-use crate::syntax::anchor;
+use crate::patterns::PatternBudget;
+use crate::storage::{Reserved, Storage};
 
 /// Takes a value and the function's further arguments. A value for which it returns `None` is dropped.
 pub(crate) type ValueFunction = fn(f64, &[f64]) -> Option<f64>;
@@ -99,17 +100,17 @@ pub(crate) struct CapturingPattern {
 }
 
 impl CapturingPattern {
-    pub fn new(pattern: &str) -> Result<Self, String> {
-        let search =
-            translate_regex_for_search(&anchor(pattern)?).map_err(|error| error.to_string())?;
+    pub fn new(pattern: &str, patterns: &mut PatternBudget) -> Result<Self, String> {
+        let search = translate_regex_for_search(&patterns.anchor(pattern)?.text)
+            .map_err(|error| error.to_string())?;
         Ok(Self {
             regex: Regex::new(&search.pattern).map_err(|error| error.to_string())?,
             group_names: search.group_names,
         })
     }
 
-    /// Returns `None` if the pattern does not match.
-    fn expand(&self, template: &str, text: &str) -> Option<String> {
+    /// The parts of the replacement. Returns `None` if the pattern does not match.
+    fn expand<'a>(&self, template: &'a str, text: &'a str) -> Option<Vec<&'a str>> {
         let captures = self.regex.captures(text)?;
         let group_number =
             |name: &str| Some(self.group_names.iter().position(|other| other == name)? + 1);
@@ -141,26 +142,32 @@ pub(crate) enum Relabeling {
 }
 
 impl Relabeling {
-    pub fn apply(&self, labels: Labels) -> Labels {
-        match self {
-            Self::DropName => labels.without_name(),
+    pub fn apply(&self, labels: Labels, storage: &dyn Storage) -> crate::Result<Labels> {
+        let (target, parts, separator) = match self {
+            Self::DropName => return Ok(labels.without_name()),
             Self::Replace {
                 target,
                 template,
                 source,
                 pattern,
             } => match pattern.expand(template, labels.get(source)) {
-                Some(value) => labels.with(target, &value),
-                None => labels,
+                Some(parts) => (target, parts, ""),
+                None => return Ok(labels),
             },
             Self::Join {
                 target,
                 separator,
                 sources,
             } => {
-                let values: Vec<&str> = sources.iter().map(|name| labels.get(name)).collect();
-                labels.with(target, &values.join(separator))
+                let values = sources.iter().map(|name| labels.get(name));
+                (target, values.collect(), separator.as_str())
             }
-        }
+        };
+
+        // Each nested call multiplies the length. The value exists twice, on its own and among the labels.
+        let length: usize = parts.iter().map(|part| part.len() + separator.len()).sum();
+        let mut memory = Reserved::new(storage);
+        memory.grow(2 * length)?;
+        Ok(labels.with(target, &parts.join(separator)))
     }
 }

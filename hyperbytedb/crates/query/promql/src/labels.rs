@@ -5,6 +5,8 @@ use std::fmt;
 
 /// The label that has the name of the metric.
 pub const NAME_LABEL: &str = "__name__";
+/// A matcher on this label chooses between fields that have the same name as metrics. No result has it.
+pub const FIELD_LABEL: &str = "__field__";
 
 /// A length is written in digits of six bits, so that each is an ASCII character. This bit says that another one follows.
 const CONTINUED: u8 = 1 << 6;

@@ -16,6 +16,7 @@ mod functions;
 mod histogram;
 pub mod json;
 mod labels;
+mod patterns;
 mod plan;
 mod series;
 mod storage;
@@ -24,7 +25,7 @@ mod windows;
 
 pub use error::{Error, Result};
 pub use evaluate::{Answer, SampledSeries, Value};
-pub use labels::{Labels, NAME_LABEL};
+pub use labels::{FIELD_LABEL, Labels, NAME_LABEL};
 pub use plan::{Plan, Schedule};
 pub use series::{STALE, Steps};
 pub use storage::{Matcher, Samples, Selector, SeriesVisitor, Storage};

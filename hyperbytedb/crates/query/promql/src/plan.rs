@@ -15,6 +15,7 @@ use crate::accumulators::Reduction;
 use crate::binary::{Join, Operator, SetOperation, SetOperator};
 use crate::functions::{Relabeling, ValueFunction};
 use crate::labels::Grouping;
+use crate::patterns::PatternBudget;
 use crate::series::Steps;
 use crate::windows::{WindowFunction, Windows};
 use crate::{Error, Labels, NAME_LABEL, Result, Selector, syntax};
@@ -152,6 +153,7 @@ impl Plan {
             schedule,
             depth: 0,
             selectors: Vec::new(),
+            patterns: PatternBudget::default(),
             warnings: Vec::new(),
             infos: Vec::new(),
         };
@@ -272,6 +274,7 @@ struct Planner {
     schedule: Schedule,
     depth: usize,
     selectors: Vec<Selector>,
+    patterns: PatternBudget,
     warnings: Vec<String>,
     infos: Vec<String>,
 }
@@ -346,7 +349,7 @@ impl Planner {
         keeps_markers: bool,
         steps: Steps,
     ) -> Result<Matrix> {
-        let matchers = syntax::matchers(selector)?;
+        let matchers = syntax::matchers(selector, &mut self.patterns)?;
         let ends = self.shifted(steps, selector.at.as_ref(), selector.offset.as_ref())?;
         let windows = Windows { ends, length };
 

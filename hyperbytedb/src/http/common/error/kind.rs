@@ -17,8 +17,8 @@ pub struct ErrorKind(pub &'static str);
 
 impl ErrorKind {
     pub const OTHER: Self = Self("other");
-    /// A remote write was stored, except for what is never stored, such as exemplars.
     pub const QUERY_TIMEOUT: Self = Self("query_timeout");
+    /// A remote write was stored, except for what is never stored, such as exemplars.
     pub const UNSUPPORTED_VALUES: Self = Self("unsupported_values");
 }
 

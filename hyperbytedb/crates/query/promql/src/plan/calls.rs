@@ -7,6 +7,8 @@ use super::{
 };
 use crate::accumulators::Reduction;
 use crate::functions::{CapturingPattern, Relabeling, ValueFunction, value_function};
+use crate::labels::FIELD_LABEL;
+use crate::patterns::PatternBudget;
 use crate::series::Steps;
 use crate::windows::WindowFunction;
 use crate::{Error, Labels, NAME_LABEL, Result, syntax};
@@ -63,7 +65,7 @@ impl Planner {
             ("sort", [input]) => self.sorted(-1.0, input, steps)?,
             ("sort_desc", [input]) => self.sorted(1.0, input, steps)?,
             ("label_replace" | "label_join", [input, texts @ ..]) => {
-                let relabeling = relabeling(name, texts)?;
+                let relabeling = relabeling(name, texts, &mut self.patterns)?;
                 let input = self.vector(input, steps)?;
                 Vector::new(Operation::Relabel(relabeling, input), steps, false)
             }
@@ -171,7 +173,7 @@ fn absent_labels(input: &Expr) -> Result<Labels> {
 
     let mut labels = Labels::default();
     let mut fixed_names = Vec::new();
-    for matcher in syntax::matchers(selector)? {
+    for matcher in syntax::matchers(selector, &mut PatternBudget::default())? {
         let is_first_value =
             matcher.requires(&matcher.label).is_some() && !fixed_names.contains(&matcher.label);
         labels = labels.with(
@@ -182,20 +184,26 @@ fn absent_labels(input: &Expr) -> Result<Labels> {
             fixed_names.push(matcher.label);
         }
     }
-    Ok(labels.with(NAME_LABEL, ""))
+    Ok(labels.with(NAME_LABEL, "").with(FIELD_LABEL, ""))
 }
 
-fn relabeling(function: &str, arguments: &[&Expr]) -> Result<Relabeling> {
+fn relabeling(
+    function: &str,
+    arguments: &[&Expr],
+    patterns: &mut PatternBudget,
+) -> Result<Relabeling> {
     match (function, arguments) {
         ("label_replace", [target, template, source, pattern]) => Ok(Relabeling::Replace {
             target: label_argument(target)?,
             template: text_argument(template)?,
             source: text_argument(source)?,
-            pattern: CapturingPattern::new(&text_argument(pattern)?).map_err(|reason| {
-                Error::Execution(format!(
-                    "invalid regular expression in label_replace(): {reason}"
-                ))
-            })?,
+            pattern: CapturingPattern::new(&text_argument(pattern)?, patterns).map_err(
+                |reason| {
+                    Error::Execution(format!(
+                        "invalid regular expression in label_replace(): {reason}"
+                    ))
+                },
+            )?,
         }),
         (_, [target, separator, sources @ ..]) => Ok(Relabeling::Join {
             target: label_argument(target)?,

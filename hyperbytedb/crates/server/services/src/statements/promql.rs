@@ -31,10 +31,23 @@ pub enum PromqlError {
     /// The expression does not fit the data.
     #[error("{0}")]
     Execution(String),
-    #[error("{0}")]
+    #[error("{}", describe(.0))]
     Query(#[from] QueryError),
     #[error("{0}")]
     Forbidden(#[from] Forbidden),
+}
+
+/// The messages about limits give advice, which differs between the languages.
+fn describe(error: &QueryError) -> String {
+    match error {
+        QueryError::Timeout => {
+            "query interrupted: it ran longer than the request's timeout, or than server.query_timeout_secs".to_string()
+        }
+        QueryError::MemoryLimit { limit_bytes } => format!(
+            "query stopped: it needs more than {limit_bytes} bytes of memory (query.memory_max_mb); select fewer series, or use a longer step"
+        ),
+        other => other.to_string(),
+    }
 }
 
 impl From<promql::Error> for PromqlError {
