@@ -173,19 +173,27 @@ function divisionsOf(
 const inZoneOf = ([days]: Division[], range: Range): Range =>
   days && 'period' in range ? { ...range, timeZone: days.timeZone } : range
 
-/** The times to read, so that the first and the last of a statement's days are whole. With a `start`, they end now. */
+const nominalMs = ({ length }: Division): number => ('ms' in length ? length.ms : length.months * MONTH_MS)
+
+/**
+ * Whether a range grows so that a statement's days are whole. A period of the calendar never does. Fixed times do so
+ * only for single days, and if they span a day, because most of the result would otherwise lie outside the chosen times.
+ */
+function grows(range: Range, days: Division[]): boolean {
+  if (days.length === 0 || 'period' in range) return false
+  return 'last' in range || (range.to - range.from >= DAY_MS && days.every((day) => nominalMs(day) === DAY_MS))
+}
+
+/** The times to read for a statement with these days. With a `start`, they end now. */
 function wholeTimes(days: Division[], wanted: Range, now: number): { times: PlainRange; start?: number } {
   const range = inZoneOf(days, wanted)
-  const bounds = rangeBounds(range, now)
-  const start = startUntilNow(range, now)
-  if (days.length === 0 || !bounds || bounds.from < -TIME_LIMIT_MS) return { times: plain(range, now), start }
+  const bounds = grows(range, days) && rangeBounds(range, now)
+  if (!bounds || bounds.from < -TIME_LIMIT_MS) return { times: plain(range, now), start: startUntilNow(range, now) }
 
   const from = Math.max(Math.min(...days.map((division) => periodStart(bounds.from, division))), -TIME_LIMIT_MS)
   const to = Math.min(Math.max(...days.map((division) => periodStart(bounds.to - 1, division, 1))), TIME_LIMIT_MS)
-  return { times: { from, to }, start: 'last' in range || start !== undefined ? from : undefined }
+  return { times: { from, to }, start: 'last' in range ? from : undefined }
 }
-
-const nominalMs = ({ length }: Division): number => ('ms' in length ? length.ms : length.months * MONTH_MS)
 
 /** The time buckets of a text; `undefined` if it has none, or if their length is unknown. */
 export function timeBuckets(text: string, range: Range, language: Language, now: number): TimeBuckets | undefined {

@@ -8,10 +8,14 @@ export const KEYWORDS = new Set(
   STATS SUBSCRIPTION SUBSCRIPTIONS TAG TO TRUE USER USERS VALUES WHERE WITH WRITE`.split(/\s+/),
 )
 
+/** The functions that compute each row from that row alone. */
+export const MATH_FUNCTIONS =
+  'abs acos asin atan atan2 ceil cos exp floor ln log log10 log2 pow round sin sqrt tan'.split(' ')
+
 export const FUNCTIONS = `count distinct increase integral mean median mode spread stddev sum time_held
   bottom first last max min percentile sample top
   cumulative_sum derivative difference elapsed moving_average non_negative_derivative non_negative_difference
-  abs acos asin atan atan2 ceil cos exp floor ln log log10 log2 pow round sin sqrt tan
+  ${MATH_FUNCTIONS.join(' ')}
   holt_winters holt_winters_with_fit chande_momentum_oscillator double_exponential_moving_average
   exponential_moving_average kaufmans_adaptive_moving_average kaufmans_efficiency_ratio relative_strength_index
   triple_exponential_derivative triple_exponential_moving_average`.split(/\s+/)

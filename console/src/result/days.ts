@@ -1,11 +1,18 @@
-/** Recognizes days, weeks and months by the times in a result, whichever functions have made them. */
-import type { Bounds } from '../flux/window-period'
-import { ALL_TIMES, intervalOf, type Range, rangeBounds, statementTokens, usesVariable } from '../influxql/range'
+/** Recognizes days, weeks and months by the times in a result, where the statement does not name them. */
+import {
+  ALL_TIMES,
+  intervalOf,
+  type Range,
+  rangeBounds,
+  statementTokens,
+  usesVariable,
+  withRange,
+} from '../influxql/range'
 import { groupsByTime } from '../influxql/statements'
 import { type Token, unquote } from '../influxql/tokens'
 import type { Language } from '../language'
 import { clockAt, type Division, isKnownZone, periodStart, timeAt } from '../time/calendar'
-import { namedDivisions, statementZone } from '../time/grouping'
+import { influxqlZone, namedDivisions } from '../time/grouping'
 import { DAY_MS } from '../time/zone'
 import { timePlaceOf } from './lines'
 import type { Table } from './table'
@@ -16,23 +23,21 @@ const FEW_TIMES = 3
 const WEEK_MS = 7 * DAY_MS
 const MONTH_COUNTS = [1, 3, 12]
 
-const isZoneClause = ({ text }: Token): boolean => text.toLowerCase() === 'tz'
-
 /**
  * The zone of a statement's days, unless its result need not be judged. Points that are written once a day are no time
  * buckets, so the statement must group. Any function of SQL may take the zone, whose name then stands among its strings.
  */
 function zoneToJudge(statement: Token[], language: Language, range: Range): string | undefined {
+  if (namedDivisions(statement, language, intervalOf(range)).length > 0) return undefined
+
   if (language === 'sql') {
     const texts = statement.filter(({ kind }) => kind === 'string').map(unquote)
     const isGrouped = statement.some(({ text }) => text.toUpperCase() === 'GROUP')
     return isGrouped ? (texts.find((text) => text.includes('/') && isKnownZone(text)) ?? 'UTC') : undefined
   }
 
-  // The `tz()` of a subquery counts too.
-  const timeZone = statementZone(statement.slice(Math.max(0, statement.map(isZoneClause).lastIndexOf(true))))
-  const isNamed = namedDivisions(statement, language, intervalOf(range)).length > 0
-  return !isNamed && groupsByTime(statement) && isKnownZone(timeZone) ? timeZone : undefined
+  const timeZone = influxqlZone(statement)
+  return groupsByTime(statement) && isKnownZone(timeZone) ? timeZone : undefined
 }
 
 /** The different times of a table, the earliest first. A date stands for its midnight in the zone. */
@@ -54,7 +59,7 @@ const greatestDivisor = (a: number, b: number): number => (b === 0 ? a : greates
 
 /**
  * The division of a day or longer at whose starts all the times lie. Several times give the longest one that fits. A
- * single time must be a midnight, and gives the shortest one that reaches the range.
+ * single time must be a midnight before the range, and gives the shortest one that reaches the range.
  */
 function fittingDivision(times: number[], timeZone: string, from: number): Division | undefined {
   const sample = times.slice(0, SAMPLE)
@@ -63,6 +68,9 @@ function fittingDivision(times: number[], timeZone: string, from: number): Divis
   const [firstClock = 0] = clocks
   const days = (ms: number): Division => ({ length: { ms }, offsetMs: firstClock % ms, timeZone })
   const months = MONTH_COUNTS.map((count): Division => ({ length: { months: count }, offsetMs: 0, timeZone }))
+
+  // A single time in the range may be that of a point, or the start of an hour.
+  if (sample.length === 1 && first >= from) return undefined
 
   const stepMs = clocks.reduce((step, clock) => greatestDivisor(clock - firstClock, step), 0)
   if ((stepMs || firstClock) % DAY_MS !== 0) return undefined
@@ -80,14 +88,9 @@ function fittingDivision(times: number[], timeZone: string, from: number): Divis
   )
 }
 
-function hasPartialEnd(times: number[], division: Division, { from, to }: Bounds, now: number): boolean {
-  const lastEnd = periodStart(times.at(-1) ?? 0, division, 1)
-  return (times[0] ?? from) < from || (to < now && lastEnd > to)
-}
-
 /**
- * The range with the days, weeks or months that the result of each statement has, and whether it has cut the first or
- * the last of them. If so, the statements must run again with the returned range.
+ * The range with the days, weeks or months that the result of each statement has, and whether the statements must run
+ * again with it. Only a time before the range's start proves that a row stands for a time bucket that the range has cut.
  */
 export function withResultDays(
   text: string,
@@ -106,11 +109,13 @@ export function withResultDays(
 
     const times = distinctTimes(table, timeZone)
     const division = times.length > 0 ? fittingDivision(times, timeZone, bounds.from) : undefined
-    return { division, isPartial: division && hasPartialEnd(times, division, bounds, now) }
+    return { division, beginsEarlier: times.some((time) => time < bounds.from) }
   })
 
-  return {
-    range: { ...range, resultDivisions: judged.map(({ division }) => division) },
-    isPartial: judged.some(({ isPartial }) => isPartial),
-  }
+  const cut = judged.map(({ division, beginsEarlier }) => (beginsEarlier ? division : undefined))
+  const grown = { ...range, resultDivisions: cut }
+  const isPartial = cut.some(Boolean) && withRange(text, grown, language) !== withRange(text, range, language)
+  if (isPartial) return { range: grown, isPartial }
+
+  return { range: { ...range, resultDivisions: judged.map(({ division }) => division) }, isPartial }
 }

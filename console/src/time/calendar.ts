@@ -9,7 +9,7 @@ export interface Division {
 }
 
 /** 1970 began on a Thursday. */
-const MONDAY_OFFSET_MS = 4 * DAY_MS
+export const MONDAY_OFFSET_MS = 4 * DAY_MS
 
 const formats = new Map<string, Intl.DateTimeFormat>()
 
