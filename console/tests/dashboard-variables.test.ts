@@ -22,6 +22,8 @@ test('a variable of digits is a number beside a numeric field, in arithmetic and
     'floor::integer = $x',
     'alias >= $x',
     'abs(v) = $x',
+    'v = ($x)',
+    'floor = abs($x)',
     'SELECT v * $x, percentile(v, $x) FROM m LIMIT $x',
   ]
 
@@ -35,6 +37,9 @@ test('a variable of digits stays a string beside a tag, a string or a key that m
   const statements = [
     'floor = $x',
     'floor > $x',
+    'floor = ($x)',
+    'WHERE (($x)) = floor',
+    '(floor) = $x',
     '$x != floor',
     'v::tag = $x',
     '$x = v::tag',

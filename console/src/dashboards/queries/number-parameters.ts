@@ -47,9 +47,20 @@ function usageAt(all: Token[], index: number): Usage {
   return comparisonAt(all, index, -1) ?? comparisonAt(all, index, 1) ?? true
 }
 
+/** Leaves out the brackets around a single token, unless they are those of a call. */
+function withoutLoneBrackets(all: Token[]): Token[] {
+  const kept: Token[] = []
+  for (const token of all) {
+    const isLone = token.text === ')' && kept.at(-2)?.text === '(' && !isKey(kept.at(-3))
+    if (isLone) kept.splice(-2, 1)
+    else kept.push(token)
+  }
+  return kept
+}
+
 /** The places of the variables whose values look like numbers. */
 function candidatesIn(statement: string, values: Map<string, string>): { token: Token; value: string; usage: Usage }[] {
-  const all = tokens(statement).filter(isSignificant)
+  const all = withoutLoneBrackets(tokens(statement).filter(isSignificant))
 
   return all.flatMap((token, index) => {
     const value = isParameter(token) ? values.get(token.text.slice(1)) : undefined
