@@ -33,7 +33,7 @@ export function Consequences({ loaded: { value = [], error } }: { loaded: Loaded
   )
 }
 
-/** The warnings of the last change, above every page, because a form closes or leaves its page when it is done. */
+/** The warnings of the last changes, above every page, because a form closes or leaves its page when it is done. */
 export function LastWarnings(): JSX.Element | null {
   const warnings = useShared(lastWarnings)
   if (warnings.length === 0) return null
@@ -42,7 +42,7 @@ export function LastWarnings(): JSX.Element | null {
     lastWarnings.value = []
   }
   return (
-    <section class="banner last-warnings" aria-label="Warnings about the last change" aria-live="polite">
+    <section class="banner last-warnings" aria-label="Warnings about the last changes" aria-live="polite">
       {warnings.map((warning) => (
         <p key={warning}>{withCommands(asSentence(warning))}</p>
       ))}

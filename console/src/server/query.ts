@@ -72,7 +72,8 @@ export async function execute(statements: Statements, signal?: AbortSignal): Pro
   const response = await request('query', { ...callOf(statements), signal })
   const { results = [] } = parse(await response.text())
   if (statements.isConfirmed) {
-    lastWarnings.value = results.flatMap(({ messages = [] }) => messages.map(({ text }) => text))
+    const warnings = results.flatMap(({ messages = [] }) => messages.map(({ text }) => text))
+    lastWarnings.value = [...new Set([...lastWarnings.value, ...warnings])]
   }
 
   const failed = results.find((result) => result.error)

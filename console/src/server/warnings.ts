@@ -3,7 +3,7 @@ import { Shared } from '../shared'
 import { json } from './request'
 import { credentials } from './session'
 
-/** The warnings that came with the last confirmed change. They stay until they are dismissed. */
+/** The warnings that came with confirmed changes. They stay until they are dismissed. */
 export const lastWarnings = new Shared<string[]>([])
 
 // They may name tokens, which are no business of the next user.

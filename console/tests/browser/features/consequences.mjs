@@ -33,7 +33,7 @@ async function withSensor(browser, node, test) {
   })
 }
 
-const lastWarnings = (page) => page.getByRole('region', { name: 'Warnings about the last change' })
+const lastWarnings = (page) => page.getByRole('region', { name: 'Warnings about the last changes' })
 
 export async function demoting_or_dropping_a_user_names_its_tokens_and_alerts_before_and_after(browser, node) {
   if (!node.user) return 'needs authentication'
@@ -58,6 +58,28 @@ export async function demoting_or_dropping_a_user_names_its_tokens_and_alerts_be
     await go(page, 'users')
     await button(page, 'Drop user bob').click()
     for (const text of [/tokens are deleted/, '"freezer"']) await dialog.getByText(text).waitFor()
+  })
+}
+
+export async function warnings_outlast_a_later_change_until_they_are_dismissed(browser, node) {
+  if (!node.user) return 'needs authentication'
+
+  await withSensor(browser, node, async (page) => {
+    const dialog = page.getByRole('dialog')
+    await go(page, 'schema', { db: HOME })
+    await button(page, 'Alter policy autogen').click()
+    await field(dialog, 'Duration').fill('7d')
+    await submit(page, 'Alter policy')
+    await lastWarnings(page).getByText('stay on disk until').waitFor()
+
+    await button(page, 'New retention policy…').click()
+    await field(dialog, 'Name').fill('year')
+    await submit(page, 'Create policy')
+    await button(page, 'Alter policy year').waitFor()
+    await lastWarnings(page).getByText('stay on disk until').waitFor()
+
+    await button(page, 'Dismiss').click()
+    await lastWarnings(page).waitFor({ state: 'detached' })
   })
 }
 
