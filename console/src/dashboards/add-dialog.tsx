@@ -45,7 +45,7 @@ function AddDialog({ execution, onClose }: { execution: Execution; onClose(): vo
     try {
       const savedId = await addCell(newCell(execution, name.trim(), kind), id, newName.trim())
       writePreference(LAST_USED, savedId)
-      go('dashboards', { id: savedId, range: spec.range ?? rangeText(execution.range) })
+      go('dashboards', { id: savedId, range: spec.range ?? rangeText(execution.range), zone: spec.zone })
     } catch (error) {
       setSaving({ error: error as Error })
     }

@@ -3,11 +3,10 @@
  * browser remembers all but the zone for the next visit.
  */
 import { useLayoutEffect, useMemo } from 'preact/hooks'
-import { DEFAULT_RANGE } from '../explorer/query-spec'
-import { type Range, rangeOf, rangeText } from '../influxql/range'
+import { periodZone, timeRange } from '../explorer/query-spec'
+import { type Range, rangeText } from '../influxql/range'
 import { readPreference, writePreference } from '../preferences'
 import { link, route, setRoute } from '../route'
-import { isKnownZone, periodBounds } from '../time/calendar'
 import { setZone, type Zone, zone, zoneName } from '../time/zone'
 import type { Dashboard } from './document'
 import { withStringLiterals } from './queries/parameters'
@@ -32,24 +31,10 @@ export function withOpening(chosen: Parameters, { opensWith, variables }: Dashbo
   return { ...opensWith, ...inherited, ...chosen }
 }
 
-/** A range such as Yesterday is that of the address's zone, so that everybody who gets the address sees the same sums. */
-export function chosenRange({ range = DEFAULT_RANGE, zone: timeZone }: Parameters): Range {
-  const chosen = rangeOf(range) ?? { last: DEFAULT_RANGE }
-  return 'period' in chosen && timeZone && isKnownZone(timeZone) ? { ...chosen, timeZone } : chosen
-}
+export const chosenRange = (parameters: Parameters): Range => timeRange(parameters)
 
 export const withoutZone = (parameters: Parameters): Parameters =>
   Object.fromEntries(Object.entries(parameters).filter(([key]) => key !== 'zone'))
-
-/** The zone of a range, and its times, if those differ from the times that the range has in the viewer's zone. */
-export function foreignPeriod(range: Range): { timeZone: string; from: number; to: number } | undefined {
-  if (!('period' in range)) return undefined
-
-  const now = Date.now()
-  const bounds = periodBounds(range.period, range.timeZone, now)
-  const local = periodBounds(range.period, zoneName(zone.value), now)
-  return bounds.from === local.from && bounds.to === local.to ? undefined : { timeZone: range.timeZone, ...bounds }
-}
 
 export function chosenLabels(parameters: Parameters): Map<string, string> {
   const labels = Object.entries(parameters)
@@ -129,8 +114,8 @@ export function queryLink({ query, language, database, retentionPolicy, values }
     lang: language ?? 'flux',
     db: database,
     rp: retentionPolicy,
-    // The Query page knows only the viewer's zone.
-    range: rangeText(foreignPeriod(range) ?? range),
+    range: rangeText(range),
+    zone: periodZone(range),
     q: isFlux ? withLiterals(query, byName) : withStringLiterals(query, language, byName),
   })
 }

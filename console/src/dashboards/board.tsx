@@ -3,7 +3,6 @@ import type { JSX } from 'preact'
 import { useMemo, useRef, useState } from 'preact/hooks'
 import { rangeOf, rangeText } from '../influxql/range'
 import { useShared } from '../shared'
-import { isKnownZone } from '../time/calendar'
 import { zone } from '../time/zone'
 import { choose, chosenLabels, chosenRange, queryLink, useKeptGuesses, withOpening } from './address'
 import { Cell, placeStyle, requestsOf } from './cell'
@@ -112,15 +111,16 @@ export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: P
   const menuCell = menu && models[menu.index]
   return (
     <>
-      <Controls variables={variables.resolved} range={range} refresh={parameters.refresh} queue={queue} />
+      <Controls
+        variables={variables.resolved}
+        range={range}
+        linkedZone={parameters.zone}
+        refresh={parameters.refresh}
+        queue={queue}
+      />
       <VariableNotices variables={variables.resolved} />
       {parameters.range && !rangeOf(parameters.range) && (
         <p class="note lead">“{parameters.range}” is not a time range, so the last hour is shown.</p>
-      )}
-      {'period' in range && parameters.zone && !isKnownZone(parameters.zone) && (
-        <p class="note lead">
-          This browser does not know the time zone “{parameters.zone}”, so {range.timeZone} is used.
-        </p>
       )}
       {cells.length === 0 && (
         <p class="empty">This dashboard has no cells.{onEdit && ' Click “New cell” to add one.'}</p>

@@ -2,10 +2,9 @@
 import type { JSX } from 'preact'
 import { useMemo } from 'preact/hooks'
 import { useAutoRefresh } from '../auto-refresh'
-import { RangeSelect, REFRESH_INTERVALS, RefreshSelect, rangeLabel, ZoneSelect } from '../explorer/time-controls'
+import { RangeSelect, REFRESH_INTERVALS, RefreshSelect, ZoneNotice, ZoneSelect } from '../explorer/time-controls'
 import type { Range } from '../influxql/range'
-import { zone, zoneName } from '../time/zone'
-import { choose, chooseVariable, foreignPeriod, pickRange, pickZone } from './address'
+import { choose, chooseVariable, pickRange, pickZone } from './address'
 import type { QueryQueue } from './queries/queue'
 import type { Choices, Outcome } from './queries/variables'
 
@@ -63,30 +62,17 @@ export function VariableNotices({ variables }: { variables: Map<string, Outcome<
   )
 }
 
-function ZoneNotice({ range }: { range: Range }): JSX.Element | null {
-  const foreign = foreignPeriod(range)
-  if (!foreign) return null
-
-  return (
-    <p class="note lead" role="status">
-      “{rangeLabel(range, zone.value)}” follows the days of {foreign.timeZone}, as the link says. Times are shown in{' '}
-      {zoneName(zone.value)}.{' '}
-      <button type="button" onClick={() => pickZone(zone.value)}>
-        Use my zone
-      </button>
-    </p>
-  )
-}
-
 interface Props {
   variables: Map<string, Outcome<Choices>>
   range: Range
+  /** The time zone that the page's address names. */
+  linkedZone?: string
   /** Seconds between refreshes. */
   refresh?: string
   queue: QueryQueue
 }
 
-export function Controls({ variables, range, refresh = '', queue }: Props): JSX.Element {
+export function Controls({ variables, range, linkedZone, refresh = '', queue }: Props): JSX.Element {
   const isSlow = useAutoRefresh(REFRESH_INTERVALS.has(refresh) ? Number(refresh) : undefined, queue)
 
   return (
@@ -105,7 +91,7 @@ export function Controls({ variables, range, refresh = '', queue }: Props): JSX.
         </div>
         {isSlow && <span class="note">Still waiting for the node</span>}
       </div>
-      <ZoneNotice range={range} />
+      <ZoneNotice range={range} linkedZone={linkedZone} onChange={pickZone} />
     </>
   )
 }

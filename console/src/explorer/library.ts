@@ -25,10 +25,11 @@ export const historyError = new Shared<Error | undefined>(undefined)
 const storageKey = (section: LibrarySection): string =>
   JSON.stringify([section, nodeUrl(), credentials.value?.user ?? null])
 
+/** An entry follows the viewer's time zone, even if it came from a link with another one. */
 export function readEntries(section: LibrarySection): Entry[] {
   try {
     const entries: Entry[] = JSON.parse(readPreference(storageKey(section)) ?? '[]')
-    return entries.map(({ name, spec }) => ({ name: String(name), spec: toQuerySpec(spec) }))
+    return entries.map(({ name, spec }) => ({ name: String(name), spec: toQuerySpec({ ...spec, zone: undefined }) }))
   } catch {
     return []
   }

@@ -16,6 +16,7 @@ import { link, setRoute } from '../route'
 import { needsConfirmation } from '../server/query'
 import { credentials } from '../server/session'
 import { Shared } from '../shared'
+import { setZone, type Zone, zoneName } from '../time/zone'
 import { allTimeRange } from './all-time'
 import { addToHistory } from './library'
 import { firstQuery, type Source, withAllPoints } from './lookup'
@@ -216,6 +217,16 @@ export class QuerySession {
     if (activeSelection(this.draft)) this.clearResults()
     this.update({ draft: withoutSelection(this.draft), notice: undefined, error: undefined })
     await this.choose({ db, rp: undefined })
+  }
+
+  /** The chosen zone replaces that of a link. */
+  async chooseZone(zone: Zone): Promise<void> {
+    setZone(zone)
+    this.update({ draft: { ...this.draft, zone: undefined } })
+
+    const selection = activeSelection(this.draft)
+    if (selection?.interval === '1d') await this.select({ ...selection, timeZone: zoneName(zone) })
+    else if ('period' in timeRange(this.draft)) await this.choose({ zone: undefined })
   }
 
   /** Translates the tree's statement. A typed one stays as it is, but its results go. */

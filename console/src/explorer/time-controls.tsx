@@ -4,7 +4,7 @@ import { type Range, rangeOf, rangeText } from '../influxql/range'
 import { Modal } from '../parts/modal'
 import { Problem } from '../parts/problem'
 import { useShared } from '../shared'
-import { PERIODS, periodBounds } from '../time/calendar'
+import { isKnownZone, PERIODS, periodBounds } from '../time/calendar'
 import { editableTime, parseRange } from '../time/parse'
 import { type Zone, zone, zoneName } from '../time/zone'
 
@@ -129,6 +129,42 @@ export function ZoneSelect({ onChange }: { onChange(zone: Zone): void }): JSX.El
         <option value="utc">UTC</option>
       </select>
     </label>
+  )
+}
+
+interface ZoneNoticeProps {
+  range: Range
+  /** The time zone that the page's address names. */
+  linkedZone?: string
+  onChange(zone: Zone): void
+}
+
+/** Says so if a link's zone gives a range other times than the viewer's zone would, or if that zone is unknown. */
+export function ZoneNotice({ range, linkedZone, onChange }: ZoneNoticeProps): JSX.Element | null {
+  const own = useShared(zone)
+  if (!('period' in range)) return null
+
+  if (linkedZone && !isKnownZone(linkedZone)) {
+    return (
+      <p class="note lead">
+        This browser does not know the time zone “{linkedZone}”, so {range.timeZone} is used.
+      </p>
+    )
+  }
+
+  const now = Date.now()
+  const linked = periodBounds(range.period, range.timeZone, now)
+  const local = periodBounds(range.period, zoneName(own), now)
+  if (linked.from === local.from && linked.to === local.to) return null
+
+  return (
+    <p class="note lead" role="status">
+      “{rangeLabel(range, own)}” follows the days of {range.timeZone}, as the link says. Times are shown in{' '}
+      {zoneName(own)}.{' '}
+      <button type="button" onClick={(): void => onChange(own)}>
+        Use my zone
+      </button>
+    </p>
   )
 }
 

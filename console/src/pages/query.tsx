@@ -9,7 +9,7 @@ import { type QuerySpec, timeRange } from '../explorer/query-spec'
 import { activeSelection } from '../explorer/selection'
 import { QuerySession, type QueryState } from '../explorer/session'
 import { StatementEditor } from '../explorer/statement-editor'
-import { RangeSelect, RefreshSelect, ZoneSelect } from '../explorer/time-controls'
+import { RangeSelect, RefreshSelect, ZoneNotice, ZoneSelect } from '../explorer/time-controls'
 import { SchemaTree } from '../explorer/tree'
 import { definesTask } from '../flux/script'
 import { rangeText, usesRange } from '../influxql/range'
@@ -23,7 +23,6 @@ import type { Progress } from '../result/run'
 import { link } from '../route'
 import { DASHBOARDS_DATABASE, useAccess } from '../server/access'
 import { Shared, useShared } from '../shared'
-import { setZone, type Zone, zoneName } from '../time/zone'
 
 const NO_PROGRESS = new Shared<Progress | undefined>(undefined)
 
@@ -63,6 +62,11 @@ export function Query({ parameters }: { parameters: Record<string, string> }): J
     <>
       <h1 class="hidden">Query</h1>
       <Settings {...props} databases={databases} />
+      <ZoneNotice
+        range={timeRange(draft)}
+        linkedZone={draft.zone}
+        onChange={(zone): void => void session.chooseZone(zone)}
+      />
       <div class={database ? 'explorer' : 'explorer without-tree'}>
         {database && <SchemaTree {...props} />}
         <div>
@@ -143,11 +147,6 @@ function Settings({
     rememberLanguage(chosen)
     void session.chooseLanguage(chosen)
   }
-  const chooseZone = (zone: Zone): void => {
-    setZone(zone)
-    if (selection?.interval === '1d') void session.select({ ...selection, timeZone: zoneName(zone) })
-    else if ('period' in timeRange(draft)) choose({})
-  }
   return (
     <div class="tools settings">
       <DatabaseSelect database={database} all={listed} onChange={(db): void => void session.chooseDatabase(db)} />
@@ -160,7 +159,7 @@ function Settings({
         isUsed={!draft.q || usesRange(draft.q, language)}
         onChange={(range): void => choose({ range: rangeText(range) })}
       />
-      <ZoneSelect onChange={chooseZone} />
+      <ZoneSelect onChange={(zone): void => void session.chooseZone(zone)} />
       <RefreshSelect seconds={draft.refresh} onChange={(refresh): void => choose({ refresh })} />
       <LanguageSelect language={language} onChange={chooseLanguage} />
     </div>

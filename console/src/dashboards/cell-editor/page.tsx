@@ -88,7 +88,13 @@ export function CellEditor({ draft, definitions, parameters, onChange, onSave, o
   return (
     <Page title={draft.index === undefined ? 'New cell' : 'Edit the cell'} tools={tools}>
       <Problem error={error} />
-      <Controls variables={variables.resolved} range={range} refresh={parameters.refresh} queue={queue} />
+      <Controls
+        variables={variables.resolved}
+        range={range}
+        linkedZone={parameters.zone}
+        refresh={parameters.refresh}
+        queue={queue}
+      />
       <VariableNotices variables={variables.resolved} />
       <div class="cell-editor">
         <div class="cell-grid">

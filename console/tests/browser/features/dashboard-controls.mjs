@@ -4,7 +4,7 @@ import { PHONE } from '../accessibility.mjs'
 import { button, field, submit } from '../admin.mjs'
 import { go } from '../browser.mjs'
 import { call, cellOf, cellWith, inRows, reading, withDashboards } from '../dashboard-page.mjs'
-import { DB, eventually, nanoseconds, setting, withExplorer, write } from '../exploring.mjs'
+import { DB, eventually, nanoseconds, setting, tableRows, withExplorer, write } from '../exploring.mjs'
 
 const statement = (name, query) => ({
   kind: 'Single_Stat',
@@ -42,10 +42,15 @@ export function variable_of_digits_is_a_number_beside_a_field_and_a_string_besid
   })
 }
 
+/** On 10 June, the first point is part of yesterday only in Berlin, and the last one only in New York. */
+const AROUND_YESTERDAY = Object.entries({
+  '2025-06-08T23:00Z': 1,
+  '2025-06-09T12:00Z': 10,
+  '2025-06-10T01:00Z': 100,
+}).map(([time, value]) => `m v=${value} ${nanoseconds(Date.parse(time))}`)
+
 export function yesterday_is_that_of_the_zone_in_the_address_and_otherwise_that_of_the_browser(browser, node) {
-  // The first point is part of yesterday only in Berlin, and the last one only in New York.
-  const points = { '2025-06-08T23:00Z': 1, '2025-06-09T12:00Z': 10, '2025-06-10T01:00Z': 100 }
-  const lines = Object.entries(points).map(([time, value]) => `m v=${value} ${nanoseconds(Date.parse(time))}`)
+  const lines = AROUND_YESTERDAY
   const cells = [statement('sum', 'SELECT sum(v) FROM m WHERE $time')]
   const options = { timezoneId: 'America/New_York' }
 
@@ -66,6 +71,33 @@ export function yesterday_is_that_of_the_zone_in_the_address_and_otherwise_that_
     await go(page, 'dashboards', { id, zone: 'Nowhere' })
     await page.getByText('does not know the time zone “Nowhere”').waitFor()
   })
+}
+
+export function yesterday_of_the_query_page_is_that_of_the_zone_in_its_address_too(browser, node) {
+  const query = { db: DB, range: 'yesterday', q: 'SELECT sum(v) FROM m WHERE $time' }
+
+  const test = async (page) => {
+    const showsSum = (sum) => eventually(async () => (await tableRows(page)).map((row) => row.at(-1)), [sum])
+    await page.clock.setFixedTime(Date.parse('2025-06-10T12:00Z'))
+    await go(page, 'query', query)
+    await showsSum('110')
+    await page.waitForURL(/zone=America%2FNew_York/)
+
+    await go(page, 'query', { ...query, zone: 'Europe/Berlin' })
+    await showsSum('11')
+    await page.getByText('follows the days of Europe/Berlin').waitFor()
+
+    await button(page, 'Use my zone').click()
+    await showsSum('110')
+
+    await setting(page, 'Time zone').selectOption('UTC')
+    await showsSum('10')
+    await page.waitForURL(/zone=UTC/)
+
+    await go(page, 'query', { ...query, zone: 'Nowhere' })
+    await page.getByText('does not know the time zone “Nowhere”').waitFor()
+  }
+  return withExplorer(browser, node, () => write(node, AROUND_YESTERDAY), test, { timezoneId: 'America/New_York' })
 }
 
 export function dashboard_on_a_phone_leaves_the_screen_to_its_cells_and_unfolds_its_other_controls(browser, node) {
