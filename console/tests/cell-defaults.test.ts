@@ -1,6 +1,6 @@
 import { deepEqual, equal, match } from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Look, specOf, withLook, withSpec } from '../src/dashboards/cell-editor/edits'
+import { type Look, specOf, withKind, withLook, withSpec } from '../src/dashboards/cell-editor/edits'
 import type { DashboardCell } from '../src/dashboards/document'
 import { readCell } from '../src/dashboards/model'
 import { valueAge } from '../src/dashboards/views/value-age'
@@ -48,6 +48,12 @@ test('a change of kind keeps what the user has chosen or typed, except for the i
   equal(choicesAfter({ hold: '30d' }, 'Gauge'), 'last 1h 30d room')
   equal(choicesAfter({ function: 'increase', interval: '1d' }, 'Ranking'), 'increase range room')
   deepEqual(withLook(typed, 'Gauge').queries, typed.queries)
+})
+
+test('a change of kind in a cell’s menu keeps a built query', () => {
+  const chart = withSpec({ kind: 'Xy' }, 0, withSelection({ lang: 'influxql' }, CLICKED))
+
+  deepEqual(withKind(chart, { kind: 'Single_Stat' }).queries, chart.queries)
 })
 
 test('a click chooses a sensor’s value before its attributes, and its state for a cell of states', () => {

@@ -7,7 +7,6 @@ import { languageOf } from '../language'
 import { barsOf } from '../result/bars'
 import { chartOf } from '../result/lines'
 import { evidentStates } from '../result/states'
-import { withKind } from './cell-editor/edits'
 import type { CellQuery, DashboardCell } from './document'
 import type { Kind } from './model'
 
@@ -61,8 +60,8 @@ export function newCell(execution: Execution, name: string, kind: Kind): Dashboa
     ...((language !== 'flux' || selection) && { database: spec.db, retentionPolicy: spec.rp }),
   }
 
-  const chart = {
-    kind: 'Xy',
+  return {
+    kind,
     name,
     ...sizeOf(kind),
     queries: [{ ...query, selection }],
@@ -71,5 +70,4 @@ export function newCell(execution: Execution, name: string, kind: Kind): Dashboa
     geom: suggestedGeometry(query.query, language),
     ...(drawing(execution).isRanking && { ranking: true }),
   }
-  return kind === 'Xy' ? chart : withKind(chart, { kind })
 }

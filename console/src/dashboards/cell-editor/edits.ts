@@ -80,23 +80,25 @@ export function withUnit(cell: DashboardCell, axis: ValueAxis, unit: string): Da
   return isChart(model) ? withAxis(withSuffix, axis, { suffix }) : withSuffix
 }
 
-/** Sets the members that make a kind. The unit follows into a kind that stores it elsewhere, and so do built queries. */
+/** Sets the members that make a kind. The unit follows into a kind that stores it elsewhere. */
 export function withKind(cell: DashboardCell, members: Members): DashboardCell {
-  const before = readCell(cell)
-  const after = readCell({ ...cell, ...members })
+  const changed = { ...cell, ...members }
+  const unit = unitOf(readCell(cell), 'y')
+  return unit && unit !== unitOf(readCell(changed), 'y') ? withUnit(changed, 'y', unit) : changed
+}
 
-  let changed = { ...cell, ...members }
+/** Built queries follow the kind only in the editor, where the user sees them change. */
+export function withLook(cell: DashboardCell, look: Look): DashboardCell {
+  let changed = withKind(cell, { ranking: undefined, ...LOOKS[look] })
+  const before = readCell(cell)
+  const after = readCell(changed)
+
   for (const [index, spec] of before.queries.map(specOf).entries()) {
     const suited = specForKind(spec, before, after)
     if (suited.q !== spec.q) changed = withSpec(changed, index, suited)
   }
-
-  const unit = unitOf(before, 'y')
-  return unit && unit !== unitOf(after, 'y') ? withUnit(changed, 'y', unit) : changed
+  return changed
 }
-
-export const withLook = (cell: DashboardCell, look: Look): DashboardCell =>
-  withKind(cell, { ranking: undefined, ...LOOKS[look] })
 
 export function withDecimalPlaces(cell: DashboardCell, decimalPlaces: number | undefined): DashboardCell {
   return { ...cell, decimalPlaces, enforceDecimals: decimalPlaces !== undefined }
