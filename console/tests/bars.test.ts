@@ -1,7 +1,7 @@
 import { deepEqual, equal } from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Language } from '../src/language'
-import { barExtent, barsOf } from '../src/result/bars'
+import { barExtent, barsOf, rankingOf } from '../src/result/bars'
 import { chartOf } from '../src/result/lines'
 import { Table } from '../src/result/table'
 import type { Cell, Series } from '../src/server/query'
@@ -37,6 +37,17 @@ test('lines, raw points, single rows and the results of SHOW get no bars', () =>
   equal(bars('sql', result('host v', ['a', 1], ['b', 2], ['a', 3])), undefined)
   equal(bars('sql', result('host v', ['a', 1])), undefined)
   equal(bars('influxql', result('name replicaN', ['autogen', 1], ['year', 1])), undefined)
+})
+
+test('a cell’s ranking of a single series has one bar, with or without tags', () => {
+  const rowsOf = (series: Series) => {
+    const table = new Table('influxql')
+    table.add(series)
+    return rankingOf(table)?.rows
+  }
+
+  deepEqual(rowsOf(ofHost('a', [at(0), 7])), [{ label: 'a', values: [7] }])
+  deepEqual(rowsOf(result('time mean', [at(0), 7])), [{ label: '', values: [7] }])
 })
 
 test('bars begin at zero, and negative ones point to the left', () => {

@@ -26,19 +26,19 @@ function isInfluxqlRanking(table: Table): boolean {
   return names.includes('top') || names.includes('bottom') || [...table.series()].length === table.size
 }
 
-/** `hasLines` says whether the table could also be drawn over time. */
-export function barsOf(table: Table, hasLines: boolean): Bars | undefined {
+/** The bars of a table that the user wants ranked, even if it has only one row. */
+export function rankingOf(table: Table): Bars | undefined {
   const isInfluxql = table.language === 'influxql'
-  if (table.size < 2 || (isInfluxql ? !isInfluxqlRanking(table) : hasLines)) return undefined
+  if (isInfluxql && !isInfluxqlRanking(table)) return undefined
 
   const indexes = Array.from({ length: table.size }, (_, row) => row)
   const firstValue = (column: Column): Cell | undefined =>
     table.cell(indexes.find((row) => (table.cell(row, column) ?? null) !== null) ?? 0, column)
   const varies = (column: Column): boolean => indexes.some((row) => table.cell(row, column) !== table.cell(0, column))
   const isLabel = (cell: Cell | undefined): boolean => typeof cell === 'string' && !isTime(cell)
-  const labels = table.columns.filter((column) => isLabel(firstValue(column)) && varies(column))
+  const labels = table.columns.filter((column) => isLabel(firstValue(column)) && (table.size === 1 || varies(column)))
   const numbers = table.columns.filter((column) => isNumber(firstValue(column)))
-  if (!labels.length || !numbers.length) return undefined
+  if (!numbers.length || (!labels.length && table.size > 1)) return undefined
 
   const drawn = numbers.slice(0, COLUMNS_MAX)
   const rows = indexes.map((row) => ({
@@ -57,6 +57,12 @@ export function barsOf(table: Table, hasLines: boolean): Bars | undefined {
   }
   const total = { rows: rows.length, columns: numbers.length }
   return { names: drawn.map(({ name }) => name), rows: rows.slice(0, BARS_MAX), total }
+}
+
+/** The bars of a table that is evidently a ranking. `hasLines` says whether it could also be drawn over time. */
+export function barsOf(table: Table, hasLines: boolean): Bars | undefined {
+  const prefersLines = hasLines && table.language !== 'influxql'
+  return table.size < 2 || prefersLines ? undefined : rankingOf(table)
 }
 
 /** Where a bar begins and how long it is, in percent of an axis that holds zero and all values. */

@@ -8,7 +8,7 @@ import { StateChart } from '../../chart/state-chart'
 import { activeSelection, filterCount } from '../../explorer/selection'
 import { count, counted, distance, moment } from '../../format'
 import type { TimeBuckets } from '../../influxql/range'
-import { barsOf } from '../../result/bars'
+import { rankingOf } from '../../result/bars'
 import { isNumber } from '../../result/lines'
 import { type Result, ROWS_MAX } from '../../result/run'
 import { hasLimit, STATES_MAX, statesOf } from '../../result/states'
@@ -192,8 +192,8 @@ function chartBuckets(answers: Answer[], areOnRightAxis: boolean[]): TimeBuckets
 function Ranking(props: DataProps): JSX.Element {
   const { cell, tables, isReduced } = props
   const [table, another] = tables
-  const bars = useMemo(() => (table && !another && !isReduced ? barsOf(table, false) : undefined), [tables])
-  if (!bars) return <Undrawn {...props} reason="A ranking needs one query, with one row for each of several series." />
+  const bars = useMemo(() => (table && !another && !isReduced ? rankingOf(table) : undefined), [tables])
+  if (!bars) return <Undrawn {...props} reason="A ranking needs one query, with one row for each series." />
 
   return <BarChart bars={bars} valueText={(value) => legendText(value, axisOptions(cell, 'y'), cell.decimalPlaces)} />
 }
