@@ -287,6 +287,19 @@ test('a computed number is rounded, and a written one keeps its digits', () => {
   ])
 })
 
+test('a table removes only the errors of float arithmetic, and a tooltip keeps eight written digits', () => {
+  const written = [52.5200083, 13.4049541, 99.99512345, 1736345678.001, 52.52000833333333]
+  const values = [...written, 0.31900000000007367].map((value) => [value])
+  const cell = readCell({ queries: [{ query: 'SELECT v FROM m', language: 'influxql' }] })
+  const table = cellTable([tableOf({ columns: ['v'], values })], cell)
+
+  deepEqual(
+    values.flatMap((_, row) => table.columns.map((column) => table.text(row, column, 'utc'))),
+    [...written.map(String), '0.319'],
+  )
+  equal(legendText(99.99512345, axisOptions(cell, 'y')), '99.995123')
+})
+
 test('a bar covers its time bucket and is read there, whatever times the right axis has', () => {
   const times = Float64Array.of(0, 6, 18, 24, 30, 72)
   const lines = [

@@ -6,7 +6,7 @@ import type { Cell } from '../../server/query'
 import { columnNames } from '../../sql/csv'
 import type { Zone } from '../../time/zone'
 import { type CellModel, isFromQueryPage } from '../model'
-import { numberText, readable } from './numbers'
+import { numberText, withoutFloatError } from './numbers'
 
 class CellTable extends Table {
   private readonly isRounded: boolean
@@ -25,7 +25,7 @@ class CellTable extends Table {
     if (decimalPlaces !== undefined) return numberText(cell, this.options) + suffix
 
     // A template's table keeps all digits, as it does in InfluxDB.
-    return cellText(this.isRounded && typeof cell === 'number' ? readable(cell) : cell) + suffix
+    return cellText(this.isRounded && typeof cell === 'number' ? withoutFloatError(cell) : cell) + suffix
   }
 }
 

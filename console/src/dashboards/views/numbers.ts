@@ -6,21 +6,33 @@ import { type CellModel, DECIMAL_PLACES_MAX, type Threshold } from '../model'
 const UNIT =
   /^(°[CF]?|%|[kM]?(W|Wh|VA)|m?[VA]|Hz|[hk]?Pa|m?bar|lx|pp[mb]|dBm?|[mck]m|m³|L|km\/h|m\/s|[µμ]g\/m³|[kMG]i?B)$/
 
-/** A number with more digits than this has been computed, and was not written that way. */
-const WRITTEN_DIGITS = 8
-/** Beyond this many digits, a float has only the errors of its arithmetic. */
+/** A number with more digits than this has probably been computed. */
+const WRITTEN_DIGITS = 14
+/** Beyond this many digits, a computed float may have only the errors of its arithmetic. */
 const EXACT_DIGITS = 12
+/** Such errors show as a run of zeros or nines, from this digit to the last exact one. */
+const RUN_START_DIGIT = 10
 const COMPUTED_DIGITS = 4
 
 export const isUnit = (measurement: string): boolean => UNIT.test(measurement)
 
-/** Rounds a computed number to four digits, but to no fewer than two decimals. One such as 52.520008 stays as it is. */
-export function readable(value: number): number {
-  if (Number.isInteger(value) || !Number.isFinite(value)) return value
+const rounded = (value: number, digits: number): number => Number(value.toPrecision(digits))
 
-  const written = Number(value.toPrecision(WRITTEN_DIGITS))
-  if (written === Number(value.toPrecision(EXACT_DIGITS))) return written
-  return Number(Math.abs(value) >= 100 ? value.toFixed(2) : value.toPrecision(COMPUTED_DIGITS))
+const looksWritten = (value: number): boolean =>
+  Number.isInteger(value) || !Number.isFinite(value) || rounded(value, WRITTEN_DIGITS) === value
+
+/** Turns 0.31900000000007367 into 0.319. Any number without such a run of zeros or nines keeps all its digits. */
+export function withoutFloatError(value: number): number {
+  const exact = rounded(value, EXACT_DIGITS)
+  return !looksWritten(value) && exact === rounded(value, RUN_START_DIGIT - 1) ? exact : value
+}
+
+/** Rounds a computed number to four digits, but to no fewer than two decimals. One such as 52.5200083 stays as it is. */
+export function readable(value: number): number {
+  const exact = withoutFloatError(value)
+  if (looksWritten(exact)) return exact
+
+  return Math.abs(value) >= 100 ? Number(value.toFixed(2)) : rounded(value, COMPUTED_DIGITS)
 }
 
 const fixedFormats = new Map<number, Intl.NumberFormat>()
