@@ -1,7 +1,7 @@
 /** States as bars over time, one row for each series. */
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { counted } from '../format'
+import { counted, distance } from '../format'
 import type { StateRow, States } from '../result/states'
 import { useShared } from '../shared'
 import { zone as chosenZone, DAY_MS, MINUTE_MS, wallClock } from '../time/zone'
@@ -37,13 +37,13 @@ function barsOf({ changes }: StateRow, from: number, to: number, end: number): B
 }
 
 interface TrackProps {
-  label: string
+  row: StateRow
   bars: Bar[]
   colours: Map<string, string>
   onPoint(bar?: Bar): void
 }
 
-function Track({ label, bars, colours, onPoint }: TrackProps): JSX.Element {
+function Track({ row: { label, silentSince }, bars, colours, onPoint }: TrackProps): JSX.Element {
   const outline = (value: string): string =>
     bars
       .filter((bar) => bar.value === value)
@@ -56,10 +56,11 @@ function Track({ label, bars, colours, onPoint }: TrackProps): JSX.Element {
     onPoint(under.sort((a, b) => a.width - b.width)[0])
   }
 
+  const age = silentSince === undefined ? '' : `, as of ${distance(silentSince)}`
   const description = `${label || 'States'}: ${counted(bars.length - 1, 'change')}, and last ${bars.at(-1)?.value}`
   return (
-    <div class="state-track" onPointerMove={point} onPointerDown={point}>
-      <svg viewBox={`0 0 ${WIDTH} 1`} preserveAspectRatio="none" role="img" aria-label={description}>
+    <div class={age ? 'state-track silent' : 'state-track'} onPointerMove={point} onPointerDown={point}>
+      <svg viewBox={`0 0 ${WIDTH} 1`} preserveAspectRatio="none" role="img" aria-label={description + age}>
         {[...colours].map(([value, fill]) => (
           <path key={value} d={outline(value)} style={{ fill }} />
         ))}
@@ -68,7 +69,7 @@ function Track({ label, bars, colours, onPoint }: TrackProps): JSX.Element {
         .filter(({ width }) => width >= MIN_LABELLED_WIDTH)
         .map(({ value, left, width }) => (
           <span key={left} style={{ left: `${(100 * left) / WIDTH}%`, width: `${(100 * width) / WIDTH}%` }}>
-            {value}
+            {value + age}
           </span>
         ))}
     </div>
@@ -113,7 +114,7 @@ export function StateChart({ states, span, startsWithSpan, knownUntil }: Props):
       states.rows.map((row) => (
         <div key={row} class="state-row">
           <small title={row.label}>{row.label}</small>
-          <Track label={row.label} bars={barsOf(row, from, to, end)} colours={colours} onPoint={setPointed} />
+          <Track row={row} bars={barsOf(row, from, to, end)} colours={colours} onPoint={setPointed} />
         </div>
       )),
     [states, colours, from, to, end],

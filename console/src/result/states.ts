@@ -12,6 +12,15 @@ export interface StateRow {
   label: string
   /** The earliest first. Each value lasts until the next one. */
   changes: { time: number; value: string }[]
+  /** The time of its last point, if that lies before the range. The series may have ended then. */
+  silentSince?: number
+}
+
+interface FoundRow {
+  /** That of its table. */
+  index: number
+  names: string[]
+  points: StateRow['changes']
 }
 
 export interface States {
@@ -75,9 +84,29 @@ function* pointsOf(series: SeriesRows, table: Table): Generator<{ names: string[
   }
 }
 
-/** `undefined` if no series has both times and values. */
-export function statesOf(tables: Table[]): States | undefined {
-  const found = new Map<string, { index: number; names: string[]; points: StateRow['changes'] }>()
+const lastTime = ({ points }: FoundRow): number => points.at(-1)?.time ?? 0
+
+/** In the order of their points, the rows would change places whenever a state changes. */
+const byName = (a: FoundRow, b: FoundRow): number => a.index - b.index || compareNames(a.names.join(), b.names.join())
+
+/** Series without a point in the range get only the rows and the colours that the others leave, the newest first. */
+function drawnRows(all: FoundRow[], rangeStart: number): FoundRow[] {
+  const live = all.filter((row) => lastTime(row) >= rangeStart).sort(byName)
+  const silent = all.filter((row) => lastTime(row) < rangeStart).sort((a, b) => lastTime(b) - lastTime(a))
+
+  const valuesOf = ({ points }: FoundRow): string[] => points.map(({ value }) => value)
+  const values = new Set(live.slice(0, LINES_MAX).flatMap(valuesOf))
+  const fitting: FoundRow[] = []
+  for (const row of silent.slice(0, Math.max(LINES_MAX - live.length, 0))) {
+    for (const value of valuesOf(row)) values.add(value)
+    if (values.size <= STATES_MAX) fitting.push(row)
+  }
+  return [...live.slice(0, LINES_MAX), ...fitting.sort(byName)]
+}
+
+/** `undefined` if no series has both times and values. `rangeStart` is needed if there are points before the range. */
+export function statesOf(tables: Table[], rangeStart = Number.NEGATIVE_INFINITY): States | undefined {
+  const found = new Map<string, FoundRow>()
   for (const [index, table] of tables.entries()) {
     for (const series of table.series()) {
       for (const { names, time, value } of pointsOf(series, table)) {
@@ -90,23 +119,21 @@ export function statesOf(tables: Table[]): States | undefined {
     }
   }
 
-  // In the order of their points, the rows would change places whenever a state changes.
-  const drawn = [...found.values()]
-    .sort((a, b) => a.index - b.index || compareNames(a.names.join(), b.names.join()))
-    .slice(0, LINES_MAX)
+  for (const { points } of found.values()) points.sort((a, b) => a.time - b.time)
+  const drawn = drawnRows([...found.values()], rangeStart)
   if (drawn.length === 0) return undefined
-  for (const { points } of drawn) points.sort((a, b) => a.time - b.time)
 
   const isDistinctive = (name: string): boolean => name !== '' && drawn.some(({ names }) => !names.includes(name))
-  const rows = drawn.map(({ names, points }) => ({
-    label: [...new Set(names.filter(isDistinctive))].join(', '),
-    changes: points.filter(({ value }, index) => value !== points[index - 1]?.value),
+  const rows = drawn.map((row) => ({
+    label: [...new Set(row.names.filter(isDistinctive))].join(', '),
+    changes: row.points.filter(({ value }, index) => value !== row.points[index - 1]?.value),
+    silentSince: lastTime(row) < rangeStart ? lastTime(row) : undefined,
   }))
   return {
     rows,
     values: [...new Set(rows.flatMap(({ changes }) => changes.map(({ value }) => value)))].sort(),
     from: Math.min(...drawn.map(({ points }) => points[0]?.time ?? 0)),
-    to: Math.max(...drawn.map(({ points }) => points.at(-1)?.time ?? 0)),
+    to: Math.max(...drawn.map(lastTime)),
     isCut: drawn.length < found.size,
   }
 }

@@ -153,9 +153,9 @@ function NamedValue(props: DataProps): JSX.Element {
 
 function States(props: DataProps): JSX.Element {
   const { cell, answers, tables, isCut } = props
-  const states = useMemo(() => statesOf(tables), [tables])
   const { span, receivedAt = 0 } = answers.find((answer) => answer.span) ?? {}
   const hasEarlierPoints = answers.some((answer) => answer.hasEarlierPoints)
+  const states = useMemo(() => statesOf(tables, hasEarlierPoints ? span?.from : undefined), [answers])
   const hasAllRows = !isCut && !cell.queries.some(({ source }) => hasLimit(source.query))
 
   if (!states) {

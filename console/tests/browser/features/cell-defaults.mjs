@@ -159,7 +159,9 @@ export function states_and_tables_fit_their_cells_and_a_unit_survives_a_change_o
   return withCells(browser, node, { lines, cells, range: lastHours(168) }, async (page) => {
     const doors = cellOf(page, 'doors')
     const changed = ['back', 'cellar', 'front'].map((name) => `${name}: 1 change, and last open`)
-    await eventually(() => statesOf(doors), [...changed, 'garage: 0 changes, and last open'])
+    await eventually(async () => (await statesOf(doors)).slice(0, -1), changed)
+    await doors.getByRole('img', { name: /^garage: 0 changes, and last open, as of .* ago$/ }).waitFor()
+    await doors.getByText(/^open, as of .* ago$/).waitFor()
     await doors.getByText('2025-12-29 12:00').waitFor()
     const frame = await doors.boundingBox()
     const legend = await doors.locator('.state-legend').boundingBox()
