@@ -1,9 +1,9 @@
-import { deepEqual, equal, ok } from 'node:assert/strict'
+import { deepEqual, equal, match, ok } from 'node:assert/strict'
 import { test } from 'node:test'
 import { type CellModel, readCell } from '../src/dashboards/model'
 import { reducerFor, reductionOf } from '../src/dashboards/queries/reduction'
 import { cellLines, lineOptionsOf } from '../src/dashboards/views/cell-lines'
-import { newestValue } from '../src/dashboards/views/newest-value'
+import { newestSeriesRemark, newestValue } from '../src/dashboards/views/newest-value'
 import { Table } from '../src/result/table'
 import { randomSource } from './random.mjs'
 
@@ -105,4 +105,10 @@ test('two reduced queries of one cell leave room for each other’s lines', () =
   const results = [first, second].map((points) => ({ table: reduced(cell, points), messages: [] }))
 
   equal(cellLines(results, lineOptionsOf(cell))?.lines.length, 24)
+})
+
+test('a gauge still counts the series of a reduced answer', () => {
+  const table = reduced(readCell({ kind: 'Gauge' }), randomPoints(13, 9000))
+
+  match(newestSeriesRemark([table]) || '', /one of 13 series$/)
 })

@@ -93,13 +93,21 @@ function outline({ rows, times, values }: Track, slotMs: number, isStacked: bool
   return [...points, ...gaps].map((point) => rows[point] ?? [])
 }
 
+/** One row of each series, so that a single value can still say how many series there are. */
+function rowOfEachSeries(tables: Table[]): Cell[][] {
+  // In a series without any number, a tag would be taken for the value.
+  return tables
+    .flatMap((table) => [...table.series()])
+    .map(({ rows }) => rows.find((row) => row.some(isNumber)) ?? rows[0] ?? [])
+}
+
 /** The reducer for one run of a query. */
 export function reducerFor({ showsNewest, lines }: Reduction): Reducer {
   // The length of a slot only ever doubles, so each new slot consists of whole earlier ones.
   let slotMs = 1
 
-  const rowsOfLines = (tables: Table[], rowsMax: number): Set<Cell[]> | undefined => {
-    if (!lines) return new Set()
+  const rowsOfSeries = (tables: Table[], rowsMax: number): Set<Cell[]> | undefined => {
+    if (!lines) return new Set(rowOfEachSeries(tables).slice(0, rowsMax - 1))
 
     const tracks = tables.flatMap((table) => lineSources(table, lines)).flatMap(tracksOf)
     // Values that give no line can still be shown as a table, but rows of nulls may come before those with numbers.
@@ -120,7 +128,7 @@ export function reducerFor({ showsNewest, lines }: Reduction): Reducer {
   }
 
   return (tables, rowsMax) => {
-    const kept = rowsOfLines(tables, rowsMax)
+    const kept = rowsOfSeries(tables, rowsMax)
     const newest = showsNewest ? findNewest(tables) : undefined
     if (newest) kept?.add(newest.row)
     return kept
