@@ -77,13 +77,13 @@ test('a reduced chart of lines with times of their own draws fifty, and keeps th
   deepEqual([chart?.lines.length, chart?.isCut, newestValue([table])], [50, true, 7])
 })
 
-test('a single value keeps only its newest row, and a table keeps all', () => {
+test('a single value keeps only its newest row and one of each series, and a table keeps all', () => {
   const points = randomPoints(3, 10_000)
   const [newest] = points.filter(({ value }) => value !== null).sort((a, b) => b.time - a.time)
 
   const table = reduced(readCell({ kind: 'Gauge' }), points)
 
-  deepEqual([table.size, newestValue([table])], [1, newest?.value])
+  deepEqual([table.size, newestValue([table])], [1 + 3, newest?.value])
   equal(reductionOf(readCell({ kind: 'Table' })), undefined)
 })
 
