@@ -34,7 +34,7 @@ function choicesAfter(chosen: Partial<Selection>, ...looks: Look[]): string {
 }
 
 test('a built query that nobody has changed follows its cell’s kind', () => {
-  equal(choicesAfter({}, 'Gauge'), 'last 1h 1d room')
+  equal(choicesAfter({}, 'Gauge'), 'last range room')
   equal(choicesAfter({}, 'States'), 'none auto room')
   equal(choicesAfter({}, 'Ranking'), 'mean range room')
   equal(choicesAfter({}, 'Bars'), 'mean auto')
@@ -45,7 +45,7 @@ test('a change of kind keeps what the user has chosen or typed, except for the i
   const typed = { kind: 'Xy', queries: [{ query: 'SELECT mean(v) FROM m', language: 'influxql' }] }
 
   equal(choicesAfter({ interval: '1d' }, 'Gauge'), 'mean 1d')
-  equal(choicesAfter({ hold: '30d' }, 'Gauge'), 'last 1h 30d room')
+  equal(choicesAfter({ hold: '30d' }, 'Gauge'), 'last range 30d room')
   equal(choicesAfter({ function: 'increase', interval: '1d' }, 'Ranking'), 'increase range room')
   deepEqual(withLook(typed, 'Gauge').queries, typed.queries)
 })

@@ -7,6 +7,7 @@ import { specOf } from './cell-editor/edits'
 import type { Grip } from './dragging'
 import type { Place } from './layout'
 import { activeQueries, type CellModel, cellName, type QueryModel } from './model'
+import { lastPointRequest } from './queries/last-point'
 import { type QueryQueue, useAnswers } from './queries/queue'
 import { reductionOf } from './queries/reduction'
 import type { Answer, QueryRequest } from './queries/request'
@@ -44,7 +45,12 @@ function showsStates(cell: CellModel, query: QueryModel): boolean {
 
 export const requestsOf = (cell: CellModel, variables: Variables): Outcome<QueryRequest>[] =>
   activeQueries(cell).map((query) =>
-    variables.request({ ...query.source, reduction: reductionOf(cell), showsStates: showsStates(cell, query) }),
+    variables.request({
+      ...query.source,
+      ...lastPointRequest(cell, query),
+      reduction: reductionOf(cell),
+      showsStates: showsStates(cell, query),
+    }),
   )
 
 function useIsNear(element: { current: HTMLElement | null }): boolean {

@@ -173,7 +173,12 @@ function sqlStatement(selection: CommonSelection, database: string, policy: stri
   })
   if (interval === 'range') {
     const grouping = tags.length ? `\nGROUP BY ${tags.join(', ')} ORDER BY ${tags.length + 1} DESC` : ''
-    return `SELECT ${[...tags, ...aggregates].join(', ')}\n${from}${grouping}`
+    // As in InfluxQL, the last value of one field has the time of its point.
+    const hasTime = wanted === 'last' && names.length === 1
+    const times = hasTime
+      ? names.map((name) => `maxIf(time, ${identifier(name)} IS NOT NULL) AS ${alias('last_time')}`)
+      : []
+    return `SELECT ${[...tags, ...aggregates, ...times].join(', ')}\n${from}${grouping}`
   }
   const columns = [`toStartOfInterval(time, ${SQL_INTERVALS[interval]}${zone}) AS ${bucket}`, ...tags, ...aggregates]
   return `SELECT ${columns.join(', ')}\n${from}\nGROUP BY ${[bucket, ...tags].join(', ')} ORDER BY ${[...tags, bucket].join(', ')}`
@@ -201,11 +206,12 @@ function fluxScript(selection: CommonSelection, bucket: string): string {
   if (wanted === 'none') return pipeline(fields, ['sort(columns: ["_time"], desc: true)'])
   const aggregates = [...new Set(fields.map((field) => aggregateFor(field, wanted)))]
   const every = interval === 'auto' ? 'v.windowPeriod' : interval
+  const keptColumns = wanted === 'last' ? ['_time', '_field', '_value'] : ['_field', '_value']
   const aggregation = (aggregate: CommonAggregate): string[] =>
     interval === 'range'
       ? [
           `${aggregate}()`,
-          `keep(columns: [${['_field', '_value', ...groupBy].map(fluxString).join(', ')}])`,
+          `keep(columns: [${[...keptColumns, ...groupBy].map(fluxString).join(', ')}])`,
           'group(columns: ["_field"])',
           'sort(desc: true)',
         ]

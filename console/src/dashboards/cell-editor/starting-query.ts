@@ -3,15 +3,15 @@ import type { QuerySpec } from '../../explorer/query-spec'
 import { activeSelection, isNumeric, type Selection, withSelection } from '../../explorer/selection'
 import { type CellModel, isSingleValue, showsRanking } from '../model'
 
-type Aggregation = Pick<Selection, 'function' | 'interval' | 'hold'>
+type Aggregation = Pick<Selection, 'function' | 'interval'>
 
 function startingAggregation(cell: CellModel, { fields }: Selection): Aggregation {
-  // With `auto`, a long range would have time buckets of days, which hide that a sensor has fallen silent.
-  if (isSingleValue(cell)) return { function: 'last', interval: '1h', hold: '1d' }
-  if (cell.kind === 'Mosaic' || !fields.some(isNumeric)) return { function: 'none', interval: 'auto', hold: undefined }
-  if (cell.kind === 'Single_Stat_Plus_Line') return { function: 'last', interval: 'auto', hold: undefined }
+  // Time buckets would hide the time of each series' last point, and with it which series is the newest.
+  if (isSingleValue(cell)) return { function: 'last', interval: 'range' }
+  if (cell.kind === 'Mosaic' || !fields.some(isNumeric)) return { function: 'none', interval: 'auto' }
+  if (cell.kind === 'Single_Stat_Plus_Line') return { function: 'last', interval: 'auto' }
 
-  return { function: 'mean', interval: showsRanking(cell) ? 'range' : 'auto', hold: undefined }
+  return { function: 'mean', interval: showsRanking(cell) ? 'range' : 'auto' }
 }
 
 /** The last value or the state of several series together would be that of any of them. */
@@ -42,7 +42,6 @@ export function specForKind(spec: QuerySpec, before: CellModel, after: CellModel
     ...selection,
     function: isUntouched ? start.function : selection.function,
     interval: hasOldInterval || showsRanking(after) ? start.interval : selection.interval,
-    hold: isUntouched && selection.hold === old.hold ? start.hold : selection.hold,
   }
 
   const keepsGroups = !isUntouched && !showsRanking(after)

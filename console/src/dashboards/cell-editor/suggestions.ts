@@ -13,7 +13,7 @@ export function suggestedUnit(query: QueryModel | undefined): string | undefined
   return measurement && isUnit(measurement) ? measurement : undefined
 }
 
-/** Round limits that include zero and leave some room beyond all values. */
+/** Round limits that include zero and leave room beyond all values, which may be only the last one. */
 export function suggestedLimits(tables: Table[]): { min: number; max: number } | undefined {
   const values = tables
     .flatMap((table) => [...table.series()])
@@ -24,6 +24,6 @@ export function suggestedLimits(tables: Table[]): { min: number; max: number } |
   if (lowest === highest) return undefined
 
   const step = 10 ** Math.floor(Math.log10(highest - lowest)) / 2
-  const beyond = (size: number): number => Number((Math.ceil((1.1 * size) / step) * step).toPrecision(3))
+  const beyond = (size: number): number => Number((Math.ceil((1.25 * size) / step) * step).toPrecision(3))
   return { min: lowest < 0 ? -beyond(-lowest) : 0, max: beyond(highest) }
 }

@@ -5,6 +5,11 @@ import type { Result } from '../../result/run'
 import type { CellQuery } from '../document'
 import type { Reduction } from './reduction'
 
+export interface LastPoint {
+  /** How long its value holds, if the user has chosen that. */
+  holdMs?: number
+}
+
 /** Everything on which a query's answer depends. */
 export interface QueryRequest extends CellQuery {
   /** Missing if the query does not use the dashboard's range. */
@@ -15,6 +20,8 @@ export interface QueryRequest extends CellQuery {
   reduction?: Reduction
   /** Whether each value lasts until the next point, so that the last one before the range counts too. */
   showsStates?: boolean
+  /** Present if the query finds the last point of each series, which may also lie before the range. */
+  lastPoint?: LastPoint
 }
 
 export interface Answer {
@@ -31,6 +38,8 @@ export interface Answer {
   buckets?: TimeBuckets
   /** Whether the results also have the last point before the range of each series. */
   hasEarlierPoints?: boolean
+  /** That of the request. */
+  lastPoint?: LastPoint
   error?: Error
   /** Why the node could not replace this answer with a newer one. */
   refreshError?: Error

@@ -6,7 +6,9 @@ import { ALL_TIMES, type Range, rangeBounds, timeBuckets, usesVariable, withRang
 import { withResultDays } from '../../result/days'
 import { type Adjustments, type Progress, Run } from '../../result/run'
 import type { Table } from '../../result/table'
+import { DAY_MS } from '../../time/zone'
 import { isFlux } from '../document'
+import { findNewest } from '../views/newest-value'
 import { externOf } from './extern'
 import { withSqlPlaceholders } from './parameters'
 import { reducerFor } from './reduction'
@@ -14,6 +16,8 @@ import { withLiterals } from './references'
 import type { Answer, QueryRequest } from './request'
 
 const ANY_RANGE: Range = { last: '1h' }
+/** How far before the range a last point is looked for. This is the builder's longest limit for holding a value. */
+const LOOK_BACK_MS = 30 * DAY_MS
 
 async function effectiveRange(request: QueryRequest, signal: AbortSignal): Promise<Range> {
   const { query, range = ANY_RANGE, values } = request
@@ -65,9 +69,19 @@ async function withEarlierPoints(answer: Answer, request: QueryRequest, signal: 
   return { ...answer, hasEarlierPoints: true, error: earlier.error }
 }
 
+/** A sensor that writes only on change may have no point in a short range. */
+async function orEarlierLastPoint(answer: Answer, request: QueryRequest, signal: AbortSignal): Promise<Answer> {
+  const { results, span, error } = answer
+  if (!span || error || findNewest(results.map(({ table }) => table))) return answer
+
+  const before = { from: Math.max(span.from - LOOK_BACK_MS, ALL_TIMES.from), to: span.from }
+  const earlier = await complete(prepare(request, before), request, signal)
+  return { ...answer, results: earlier.results, error: earlier.error }
+}
+
 /** A failure is an answer too. */
 export async function runQuery(request: QueryRequest, signal: AbortSignal): Promise<Answer> {
-  const { query, language } = request
+  const { query, language, lastPoint } = request
   try {
     let range = await effectiveRange(request, signal)
     const span = usesVariable(query, '$time', language ?? 'flux') ? rangeBounds(range, Date.now()) : undefined
@@ -85,6 +99,7 @@ export async function runQuery(request: QueryRequest, signal: AbortSignal): Prom
     const receivedAt = Date.now()
     const buckets = language && timeBuckets(query, range, language, receivedAt)
     const answer = { results, isCut, isReduced, receivedAt, span, buckets, error }
+    if (lastPoint) return await orEarlierLastPoint({ ...answer, lastPoint }, request, signal)
     return request.showsStates ? await withEarlierPoints(answer, request, signal) : answer
   } catch (error) {
     return { results: [], isCut: false, error: error as Error }

@@ -1,7 +1,7 @@
 /** Finds the one value that a single value or a gauge shows. */
 import { nanosecondsOf } from '../../correction/readings'
 import { columnsOf, isNumber, isTime, timePlaceOf } from '../../result/lines'
-import type { SeriesRows, Table } from '../../result/table'
+import { cellText, type SeriesRows, type Table } from '../../result/table'
 import type { Cell } from '../../server/query'
 
 /** A value, and the row that has it. */
@@ -69,12 +69,24 @@ export function findNewest(tables: Table[]): Found | undefined {
 
 export const newestValue = (tables: Table[]): Cell | undefined => findNewest(tables)?.value
 
+/** Over the whole range, SQL and Flux give each series one row, with its tags as columns. */
+function splitByTagColumns(series: SeriesRows, tagNames: string[]): SeriesRows[] {
+  const columns = [...series.places].filter(([name]) => tagNames.includes(name) && !(name in series.tags))
+  if (columns.length === 0) return [series]
+
+  return series.rows.map((row) => {
+    const tags = Object.fromEntries(columns.map(([name, place]) => [name, cellText(row[place])]))
+    return { ...series, tags, rows: [row] }
+  })
+}
+
 /**
  * Names the series whose value is shown, if there are several. `tickedTags` are those of which the query asks for
  * several values. They name a single series too, because the others may have fallen silent.
+ * `rowTags` are those by which a query without time buckets groups.
  */
-export function newestSeriesRemark(tables: Table[], tickedTags: string[] = []): string | false {
-  const all = tables.flatMap((table) => [...table.series()])
+export function newestSeriesRemark(tables: Table[], tickedTags: string[] = [], rowTags: string[] = []): string | false {
+  const all = tables.flatMap((table) => [...table.series()]).flatMap((series) => splitByTagColumns(series, rowTags))
   if (all.length === 1) return tickedTags.flatMap((tag) => all[0]?.tags[tag] ?? []).join(', ') || false
 
   const row = findNewest(tables)?.row

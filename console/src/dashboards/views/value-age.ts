@@ -5,7 +5,7 @@ import type { Table } from '../../result/table'
 import { outerCalls } from '../../time/grouping'
 import { MINUTE_MS } from '../../time/zone'
 import type { CellQuery } from '../document'
-import type { Answer } from '../queries/request'
+import type { Answer, LastPoint } from '../queries/request'
 import { findNewest } from './newest-value'
 
 /** Many sensors pause this long, and the clock of a tablet may be minutes off. */
@@ -44,13 +44,22 @@ function nextRowTime(tables: Table[], time: number, end: number): number | undef
   return next < end ? next : undefined
 }
 
+function pointAge(time: number, end: number, { holdMs }: LastPoint): ValueAge | undefined {
+  if (holdMs === undefined) return time < end - PAUSE_MS ? { state: 'old', since: time } : undefined
+  return time + holdMs < end ? { state: 'expired', since: time + holdMs } : undefined
+}
+
 /** `undefined` for a current value. A template's script has none, because it is shown as InfluxDB shows it. */
-export function valueAge(query: CellQuery, { results, span, buckets, receivedAt }: Answer): ValueAge | undefined {
+export function valueAge(query: CellQuery, answer: Answer): ValueAge | undefined {
+  const { results, span, buckets, receivedAt, lastPoint } = answer
   const tables = results.map(({ table }) => table)
   const time = findNewest(tables)?.time?.ms
-  if (!query.language || !time || !receivedAt || summarizesRange(query)) return undefined
+  if (!query.language || !time || !receivedAt) return undefined
 
   const end = Math.min(span?.to ?? receivedAt, receivedAt)
+  if (lastPoint) return pointAge(time, end, lastPoint)
+  if (summarizesRange(query)) return undefined
+
   const isHeld = query.language === 'influxql' && statements(query.query).some(holdsValues)
   const emptySince = isHeld ? nextRowTime(tables, time, end) : undefined
   if (emptySince !== undefined) return { state: 'expired', since: emptySince }

@@ -140,7 +140,7 @@ function NamedValue(props: DataProps): JSX.Element {
   const remark = useMemo(() => {
     const [selection] = activeQueries(cell).map((query) => activeSelection(specOf(query)))
     const tickedTags = selection?.groupBy.filter((tag) => filterCount(selection, tag) > 1)
-    return newestSeriesRemark(tables, tickedTags)
+    return newestSeriesRemark(tables, tickedTags, selection?.interval === 'range' ? selection.groupBy : [])
   }, [tables])
 
   return (

@@ -68,6 +68,42 @@ export function new_cell_with_its_defaults_shows_the_right_numbers_in_each_kind(
   })
 }
 
+export function new_gauge_shows_the_newest_series_and_its_age_in_each_language(browser, node) {
+  const lines = [
+    hoursBefore(0.5, 'ups,status=charging charge=100,load=1'),
+    hoursBefore(0.2, 'ups,status=on_battery charge=40,load=2'),
+    hoursBefore(0.4, 'ups,status=unknown charge=0'),
+    hoursBefore(72, 'dead v=7'),
+  ]
+
+  return withCells(browser, node, { lines, cells: [], range: lastHours(1) }, async (page) => {
+    const preview = page.getByRole('article')
+    const showsNewestCharge = async () => {
+      await preview.getByRole('img', { name: '40, on a scale' }).waitFor()
+      await preview.getByText('on_battery, one of 3 series').waitFor()
+      equal(await preview.locator('.doubtful').count(), 0)
+    }
+    await button(page, 'New cell').click()
+    await field(page, 'Kind').selectOption('Gauge')
+
+    for (const language of ['sql', 'flux', 'influxql']) {
+      await setting(page, 'Language').selectOption(language)
+      await button(tree(page), 'ups').click()
+      await showsNewestCharge()
+      await button(tree(page), 'dead').click()
+      await preview.getByText(/^From .* ago, 2026-01-02 12:00$/).waitFor()
+    }
+
+    await setting(page, 'Hold values').selectOption('1d')
+    await preview.getByText('No value since 2026-01-03 12:00').waitFor()
+
+    await button(tree(page), 'ups').click()
+    await tree(page).getByRole('checkbox', { name: 'load' }).check()
+    await setting(page, 'Hold values').selectOption('1d')
+    await showsNewestCharge()
+  })
+}
+
 export function value_of_a_silent_sensor_is_missing_or_has_its_age(browser, node) {
   const lines = [hoursBefore(73, 'dead v=10'), hoursBefore(72, 'dead v=17'), hoursBefore(20, 'quiet v=5')]
   const held = (name) => query(`SELECT last(v) FROM ${name} WHERE $time GROUP BY time($interval) fill(hold, 1d)`)

@@ -89,9 +89,9 @@ async function makeHome(page) {
     await tick(page, 'freezer')
     await field(page, 'Kind').selectOption('Gauge')
     await button(page, 'Use °C').click()
-    await button(page, 'Use -25 to 0').click()
+    await button(page, 'Use -15 to 0').click()
     await button(page, 'Add a threshold').click()
-    await field(page, 'Threshold 1').fill('-15')
+    await field(page, 'Threshold 1').fill('-14')
     await assertAccessible(page, 'cell-editor', { auditsPhone: true })
   })
   await addCell(page, 'Today', 'kWh', async () => {
@@ -115,7 +115,7 @@ export function dashboard_of_a_home_is_made_from_nothing_and_has_its_numbers_acr
   const test = async (page) => {
     await makeHome(page)
 
-    const gauge = cellOf(page, 'Freezer').getByRole('img', { name: '-12 °C, on a scale from -25 to 0' })
+    const gauge = cellOf(page, 'Freezer').getByRole('img', { name: '-12 °C, on a scale from -15 to 0' })
     equal(
       await gauge
         .locator('path')
