@@ -1,9 +1,9 @@
-import { deepEqual, equal, ok } from 'node:assert/strict'
+import { deepEqual, equal, match, ok } from 'node:assert/strict'
 import { test } from 'node:test'
 import { type CellModel, readCell } from '../src/dashboards/model'
 import { reducerFor, reductionOf } from '../src/dashboards/queries/reduction'
 import { cellLines, lineOptionsOf } from '../src/dashboards/views/cell-lines'
-import { newestValue } from '../src/dashboards/views/newest-value'
+import { newestSeriesRemark, newestValue } from '../src/dashboards/views/newest-value'
 import { Table } from '../src/result/table'
 import { randomSource } from './random.mjs'
 
@@ -77,13 +77,13 @@ test('a reduced chart of lines with times of their own draws fifty, and keeps th
   deepEqual([chart?.lines.length, chart?.isCut, newestValue([table])], [50, true, 7])
 })
 
-test('a single value keeps only its newest row, and a table keeps all', () => {
+test('a single value keeps only its newest row and one of each series, and a table keeps all', () => {
   const points = randomPoints(3, 10_000)
   const [newest] = points.filter(({ value }) => value !== null).sort((a, b) => b.time - a.time)
 
   const table = reduced(readCell({ kind: 'Gauge' }), points)
 
-  deepEqual([table.size, newestValue([table])], [1, newest?.value])
+  deepEqual([table.size, newestValue([table])], [1 + 3, newest?.value])
   equal(reductionOf(readCell({ kind: 'Table' })), undefined)
 })
 
@@ -105,4 +105,10 @@ test('two reduced queries of one cell leave room for each other’s lines', () =
   const results = [first, second].map((points) => ({ table: reduced(cell, points), messages: [] }))
 
   equal(cellLines(results, lineOptionsOf(cell))?.lines.length, 24)
+})
+
+test('a gauge still counts the series of a reduced answer', () => {
+  const table = reduced(readCell({ kind: 'Gauge' }), randomPoints(13, 9000))
+
+  match(newestSeriesRemark([table]) || '', /one of 13 series$/)
 })
