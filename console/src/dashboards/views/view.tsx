@@ -8,7 +8,7 @@ import { StateChart } from '../../chart/state-chart'
 import { activeSelection, filterCount } from '../../explorer/selection'
 import { count, counted, distance, moment } from '../../format'
 import type { TimeBuckets } from '../../influxql/range'
-import { barsOf } from '../../result/bars'
+import { rankingOf } from '../../result/bars'
 import { isNumber } from '../../result/lines'
 import { type Result, ROWS_MAX } from '../../result/run'
 import { hasLimit, STATES_MAX, statesOf } from '../../result/states'
@@ -140,7 +140,7 @@ function NamedValue(props: DataProps): JSX.Element {
   const remark = useMemo(() => {
     const [selection] = activeQueries(cell).map((query) => activeSelection(specOf(query)))
     const tickedTags = selection?.groupBy.filter((tag) => filterCount(selection, tag) > 1)
-    return newestSeriesRemark(tables, tickedTags)
+    return newestSeriesRemark(tables, tickedTags, selection?.interval === 'range' ? selection.groupBy : [])
   }, [tables])
 
   return (
@@ -153,9 +153,9 @@ function NamedValue(props: DataProps): JSX.Element {
 
 function States(props: DataProps): JSX.Element {
   const { cell, answers, tables, isCut } = props
-  const states = useMemo(() => statesOf(tables), [tables])
   const { span, receivedAt = 0 } = answers.find((answer) => answer.span) ?? {}
   const hasEarlierPoints = answers.some((answer) => answer.hasEarlierPoints)
+  const states = useMemo(() => statesOf(tables, hasEarlierPoints ? span?.from : undefined), [answers])
   const hasAllRows = !isCut && !cell.queries.some(({ source }) => hasLimit(source.query))
 
   if (!states) {
@@ -192,8 +192,8 @@ function chartBuckets(answers: Answer[], areOnRightAxis: boolean[]): TimeBuckets
 function Ranking(props: DataProps): JSX.Element {
   const { cell, tables, isReduced } = props
   const [table, another] = tables
-  const bars = useMemo(() => (table && !another && !isReduced ? barsOf(table, false) : undefined), [tables])
-  if (!bars) return <Undrawn {...props} reason="A ranking needs one query, with one row for each of several series." />
+  const bars = useMemo(() => (table && !another && !isReduced ? rankingOf(table) : undefined), [tables])
+  if (!bars) return <Undrawn {...props} reason="A ranking needs one query, with one row for each series." />
 
   return <BarChart bars={bars} valueText={(value) => legendText(value, axisOptions(cell, 'y'), cell.decimalPlaces)} />
 }
