@@ -83,6 +83,25 @@ fn correction_that_computes_with_value_moves_a_metric_with_only_markers() {
 }
 
 #[test]
+fn correction_with_constants_makes_no_point_of_a_marker() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    node.client().write("db", SERIES);
+
+    let statement = "UPDATE up SET pod = 'b', value = 0, unit::field = 'W'";
+    tools::run(&mut correct(&sandbox, &node, statement));
+
+    let expected = json!([
+        [1, "b", 0, null],
+        [2, "b", null, 1],
+        [3, "b", 0, null],
+        [4, "b", null, 0]
+    ]);
+    assert_eq!(samples(&node, "up"), expected);
+    assert_eq!(node.client().rows("db", "SELECT * FROM up").len(), 2);
+}
+
+#[test]
 fn point_stays_if_it_is_no_marker_or_lacks_another_operand_too() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);

@@ -24,7 +24,7 @@ fn slow_query_ends_with_the_shorter_of_its_own_and_the_nodes_timeout() {
 
         let reply = api.post("query", &[("query", SLOW), ("timeout", asked)]);
 
-        assert_error(&reply, 503, "timeout", "");
+        assert_error(&reply, 503, "timeout", "the request's timeout");
     }
 }
 
@@ -179,6 +179,9 @@ fn short_expression_with_huge_patterns_or_labels_is_refused_before_it_takes_the_
         assert_error(&reply, 400, "bad_data", part);
     }
 
+    let classes = api.query(&format!("m{{h=~`{}`}}", r"\pL".repeat(60_000)), "1");
+    assert_error(&classes, 400, "bad_data", "the patterns are too large");
+
     // Each of these labels would have terabytes.
     let join = format!(", 'h', ''{})", ", 'h'".repeat(2000));
     let replace = format!(", 'h', '{}', 'h', '.*')", "$0".repeat(2000));
@@ -186,4 +189,21 @@ fn short_expression_with_huge_patterns_or_labels_is_refused_before_it_takes_the_
         let reply = api.query(&format!("{}m{}", open.repeat(4), close.repeat(4)), "1");
         assert_error(&reply, 422, "execution", "select fewer series");
     }
+}
+
+#[test]
+fn long_list_with_wildcards_is_refused_and_works_with_escaped_dots() {
+    let sandbox = Sandbox::new();
+    let (node, api) = start(&sandbox);
+    node.client().write("db", "m,h=web-7.example.com value=1 1");
+    let hosts: Vec<String> = (0..8000)
+        .map(|number| format!("web-{number}.example.com"))
+        .collect();
+    let selector = format!("m{{h=~`{}`}}", hosts.join("|"));
+
+    assert_error(&api.query(&selector, "1"), 400, "bad_data", "escaped dots");
+    assert_eq!(
+        lines(&api.query(&selector.replace('.', r"\."), "1")).len(),
+        1
+    );
 }

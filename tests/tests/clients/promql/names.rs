@@ -172,7 +172,9 @@ fn patterns_have_the_syntax_of_go_and_one_matcher_must_need_a_label() {
         );
     }
 
-    assert_eq!(lines(&api.query("{h!~''}", "1")).len(), 1);
+    for selector in ["{h!~''}", r"{h=~`\b.*`}", "m{or!~'a'}"] {
+        assert_eq!(lines(&api.query(selector, "1")).len(), 1, "{selector}");
+    }
     for selector in ["{h=~'.*'}", "{h!~'a'}", "{h=~'a|', g=''}"] {
         assert_error(
             &api.query(selector, "1"),
@@ -181,7 +183,13 @@ fn patterns_have_the_syntax_of_go_and_one_matcher_must_need_a_label() {
             "non-empty matcher",
         );
     }
-    for selector in ["m{h=~}", "m{h=~a}", "m{h=~5, g='a'}", "m =~ 'a'"] {
+    for selector in [
+        "m{h=~}",
+        "m{h=~a}",
+        "m{h=~5, g='a'}",
+        "m =~ 'a'",
+        "m{smoothed='a'",
+    ] {
         assert_error(&api.query(selector, "1"), 400, "bad_data", "parse error");
     }
 }

@@ -207,7 +207,7 @@ fn check_unique<'s>(
         let measurement = &origin.0.table.measurement;
         format!(
             "{first} has two series with the labels {labels:?}, which differ only in their tag __name__ or __field__; give \
-             both the same tag with `hyperbytedb correct`, as in the statement UPDATE {} SET __name__ = {}",
+             both the same tag with `hyperbytedb correct`. For __name__, use the statement UPDATE {} SET __name__ = {}",
             quote_ident(measurement),
             quote_string(measurement)
         )

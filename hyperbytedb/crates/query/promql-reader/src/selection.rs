@@ -62,6 +62,15 @@ impl Condition<'_> {
     }
 }
 
+/// The pattern is valid, so only its size can keep it from compiling. The message leaves it out, because it is long.
+fn too_large(matcher: &Matcher) -> QueryError {
+    QueryError::Invalid(format!(
+        "the pattern for the label {:?} is too large; list plain values with escaped dots, as in `a\\.b|c\\.d`, or use a pattern \
+         that stands for many values",
+        matcher.label
+    ))
+}
+
 /// The compiled matchers of one selector.
 pub struct Matchers<'a> {
     conditions: Vec<Condition<'a>>,
@@ -78,7 +87,7 @@ impl<'a> Matchers<'a> {
             let pattern = matcher.is_pattern.then(|| TextPattern::new(&matcher.value));
             conditions.push(Condition {
                 matcher,
-                pattern: pattern.transpose()?,
+                pattern: pattern.transpose().map_err(|_| too_large(matcher))?,
             });
         }
 

@@ -33,6 +33,11 @@ static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
     Regex::new(pattern).expect("the pattern is a constant")
 });
 
+/// The library does not know these experimental modifiers, so its message would not name them.
+static UNKNOWN_MODIFIER: LazyLock<Regex> = LazyLock::new(|| {
+    Regex::new(r"(?-u)(?:[\]}] ?|\w )(anchored|smoothed)\b").expect("the pattern is a constant")
+});
+
 pub(crate) fn parse(text: &str) -> Result<Expr> {
     check_size(text)?;
 
@@ -44,10 +49,8 @@ pub(crate) fn parse(text: &str) -> Result<Expr> {
 }
 
 fn parse_error(text: &str, reason: &str) -> Error {
-    // The library does not know these experimental modifiers, so its message would not name them.
-    let mut words = TOKEN.find_iter(text).map(|token| token.as_str());
-    if let Some(modifier) = words.find(|word| matches!(*word, "anchored" | "smoothed")) {
-        return Error::Unsupported(format!("the modifier {modifier}"));
+    if let Some(found) = UNKNOWN_MODIFIER.captures(&normalize(text)) {
+        return Error::Unsupported(format!("the modifier {}", &found[1]));
     }
 
     let reason = reason
@@ -101,7 +104,7 @@ fn for_library(text: &str) -> Result<String> {
             "!~" => Some(NEGATED_PATTERN_MARK),
             _ => return written.to_string(),
         };
-        " = ".to_string()
+        "=".to_string()
     });
 
     if lacks_pattern || pending_mark.is_some() {

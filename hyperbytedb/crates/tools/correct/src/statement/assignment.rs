@@ -127,6 +127,11 @@ impl Assignment {
                 .is_some_and(|term| term.lacks_only_value(tags, fields))
     }
 
+    /// Returns true if a result would turn one of Prometheus' markers into a point that all languages return.
+    pub fn would_reveal_marker(&self, fields: &Fields) -> bool {
+        matches!(self.key, Key::Field(_)) && fields.len() == 1 && fields.contains_key(SPECIAL_FIELD)
+    }
+
     /// The type in which the field `name` stores the result. `old` has the point's fields, and `types` describes the field
     /// in the point's new measurement.
     pub fn result_type(

@@ -291,6 +291,7 @@ impl<'a> SeriesRule<'a> {
                 Some(term) => match term.evaluate(&self.series.tags, &point.fields)? {
                     None if assignment.skips_marker(&self.series.tags, &point.fields) => None,
                     None => return Ok(Verdict::LacksOperand),
+                    Some(_) if assignment.would_reveal_marker(&point.fields) => None,
                     result => result,
                 },
             });
