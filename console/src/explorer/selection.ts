@@ -145,7 +145,12 @@ function influxqlStatement(selection: Selection, policy: string | undefined): st
   return `SELECT ${columns.join(', ')}\n${from}\n${grouping}fill(${fill})${zone}`
 }
 
-function sqlStatement(selection: CommonSelection, database: string, policy: string | undefined): string {
+function sqlStatement(
+  selection: CommonSelection,
+  database: string,
+  policy: string | undefined,
+  hasTime: boolean,
+): string {
   const { fields, filters, groupBy, function: wanted, interval } = selection
   const columnsByTag = new Map(selection.tagColumns)
   const column = (tag: string): string => columnsByTag.get(tag) ?? tag
@@ -173,8 +178,6 @@ function sqlStatement(selection: CommonSelection, database: string, policy: stri
   })
   if (interval === 'range') {
     const grouping = tags.length ? `\nGROUP BY ${tags.join(', ')} ORDER BY ${tags.length + 1} DESC` : ''
-    // As in InfluxQL, the last value of one field has the time of its point.
-    const hasTime = wanted === 'last' && names.length === 1
     const times = hasTime
       ? names.map((name) => `maxIf(time, ${identifier(name)} IS NOT NULL) AS ${alias('last_time')}`)
       : []
@@ -184,7 +187,7 @@ function sqlStatement(selection: CommonSelection, database: string, policy: stri
   return `SELECT ${columns.join(', ')}\n${from}\nGROUP BY ${[bucket, ...tags].join(', ')} ORDER BY ${[...tags, bucket].join(', ')}`
 }
 
-function fluxScript(selection: CommonSelection, bucket: string): string {
+function fluxScript(selection: CommonSelection, bucket: string, hasTime: boolean): string {
   const { fields, filters, groupBy, function: wanted, interval } = selection
   const filter = (column: string, values: string[], variables: string[] = []): string => {
     const wantedValues = [...values.map(fluxString), ...variables.map((name) => `v.${name}`)]
@@ -206,7 +209,7 @@ function fluxScript(selection: CommonSelection, bucket: string): string {
   if (wanted === 'none') return pipeline(fields, ['sort(columns: ["_time"], desc: true)'])
   const aggregates = [...new Set(fields.map((field) => aggregateFor(field, wanted)))]
   const every = interval === 'auto' ? 'v.windowPeriod' : interval
-  const keptColumns = wanted === 'last' ? ['_time', '_field', '_value'] : ['_field', '_value']
+  const keptColumns = hasTime ? ['_time', '_field', '_value'] : ['_field', '_value']
   const aggregation = (aggregate: CommonAggregate): string[] =>
     interval === 'range'
       ? [
@@ -231,11 +234,18 @@ function fluxScript(selection: CommonSelection, bucket: string): string {
   return [...(hasLocalDays(selection) ? [zone] : []), ...pipelines].join('\n')
 }
 
-/** The statement for a selection in the query's language and retention policy. Empty if no field is selected. */
-export function buildStatement(selection: Selection, { lang, db = '', rp }: QuerySpec): string {
+/**
+ * The statement for a selection in the query's language and retention policy. Empty if no field is selected.
+ * With `hasTime`, the `last` of the whole range has the time of its point in SQL and Flux, as it has in InfluxQL.
+ */
+export function buildStatement(
+  selection: Selection,
+  { lang, db = '', rp }: QuerySpec,
+  { hasTime = false } = {},
+): string {
   if (!selection.fields.length) return ''
-  if (lang === 'flux') return fluxScript(toCommon(selection), rp ? `${db}/${rp}` : db)
-  return lang === 'sql' ? sqlStatement(toCommon(selection), db, rp) : influxqlStatement(selection, rp)
+  if (lang === 'flux') return fluxScript(toCommon(selection), rp ? `${db}/${rp}` : db, hasTime)
+  return lang === 'sql' ? sqlStatement(toCommon(selection), db, rp, hasTime) : influxqlStatement(selection, rp)
 }
 
 export function withSelection(spec: QuerySpec, wanted: Selection): QuerySpec {

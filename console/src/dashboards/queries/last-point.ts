@@ -19,8 +19,9 @@ export function lastPointRequest(
 
   const { fields, hold } = selection
   const shownField = fields.find(isNumeric) ?? fields[0]
+  const shown = { ...selection, fields: shownField ? [shownField] : [], hold: undefined }
   return {
-    query: buildStatement({ ...selection, fields: shownField ? [shownField] : [], hold: undefined }, spec),
+    query: buildStatement(shown, spec, { hasTime: true }),
     lastPoint: { holdMs: hold && durationMs(hold) },
   }
 }
