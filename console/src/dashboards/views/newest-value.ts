@@ -23,7 +23,12 @@ function valuePlaces(series: SeriesRows, table: Table): number[] {
 
   const timePlace = timePlaceOf(series, table)
   const isKey = (name: string): boolean => name in series.tags || (table.language === 'flux' && name.startsWith('_'))
-  return [...series.places].filter(([name, place]) => !isKey(name) && place !== timePlace).map(([, place]) => place)
+  const places = [...series.places]
+    .filter(([name, place]) => !isKey(name) && place !== timePlace)
+    .map(([, place]) => place)
+
+  // In SQL the tags are columns too, and stand before the value.
+  return table.language === 'sql' ? places.slice(-1) : places
 }
 
 /** A time, whose nanoseconds are read only if its milliseconds are those of another. */
