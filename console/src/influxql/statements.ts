@@ -45,6 +45,14 @@ export function hasPassword(text: string): boolean {
   return setsPassword || (!isOneSelect && /\bpassword\b/i.test(text)) || withoutCredentials(text) !== text
 }
 
+const OPTION_WORDS = new Set(['DURATION', 'REPLICATION', 'SHARD', 'DEFAULT', 'WITH'])
+
+/** A statement up to its options, which says what it does to which object. */
+export function withoutOptions(text: string): string {
+  const option = statements(text)[0]?.find((token) => OPTION_WORDS.has(token.text.toUpperCase()))
+  return text.slice(0, option?.from).trim()
+}
+
 /** The same statements with their plan and its cost; `undefined` if there is nothing to explain. */
 export function explained(text: string): string | undefined {
   const selects = statements(text).filter((statement) => isWord(statement[0], 'SELECT'))

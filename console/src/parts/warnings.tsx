@@ -35,17 +35,21 @@ export function Consequences({ loaded: { value = [], error } }: { loaded: Loaded
 
 /** The warnings of the last changes, above every page, because a form closes or leaves its page when it is done. */
 export function LastWarnings(): JSX.Element | null {
-  const warnings = useShared(lastWarnings)
-  if (warnings.length === 0) return null
+  const changes = useShared(lastWarnings)
+  if (changes.length === 0) return null
 
   const dismiss = (): void => {
     lastWarnings.value = []
   }
   return (
     <section class="banner last-warnings" aria-label="Warnings about the last changes" aria-live="polite">
-      {warnings.map((warning) => (
-        <p key={warning}>{withCommands(asSentence(warning))}</p>
-      ))}
+      {changes.flatMap(({ statement, warnings }) =>
+        warnings.map((warning) => (
+          <p>
+            After {statement ? <code>{statement}</code> : 'a change'}: {withCommands(asSentence(warning))}
+          </p>
+        )),
+      )}
       <button type="button" onClick={dismiss}>
         Dismiss
       </button>

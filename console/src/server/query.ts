@@ -1,5 +1,6 @@
 import type { Language } from '../language'
 import { type Call, hasStatus, request } from './request'
+import { withChanges } from './warned-changes'
 import { lastWarnings } from './warnings'
 
 export type Cell = string | number | bigint | boolean | null | Cell[]
@@ -71,10 +72,7 @@ export function parse(text: string): { results?: Part[]; error?: string } {
 export async function execute(statements: Statements, signal?: AbortSignal): Promise<Series[][]> {
   const response = await request('query', { ...callOf(statements), signal })
   const { results = [] } = parse(await response.text())
-  if (statements.isConfirmed) {
-    const warnings = results.flatMap(({ messages = [] }) => messages.map(({ text }) => text))
-    lastWarnings.value = [...new Set([...lastWarnings.value, ...warnings])]
-  }
+  if (statements.isConfirmed) lastWarnings.value = withChanges(lastWarnings.value, statements, results)
 
   const failed = results.find((result) => result.error)
   if (failed) throw new Error(failed.error)

@@ -2,9 +2,10 @@
 import { Shared } from '../shared'
 import { json } from './request'
 import { credentials } from './session'
+import type { WarnedChange } from './warned-changes'
 
-/** The warnings that came with confirmed changes. They stay until they are dismissed. */
-export const lastWarnings = new Shared<string[]>([])
+/** The warnings that came with confirmed changes. They stay until they are dismissed, or their object changes again. */
+export const lastWarnings = new Shared<WarnedChange[]>([])
 
 // They may name tokens, which are no business of the next user.
 credentials.listen(() => {

@@ -83,6 +83,25 @@ export async function warnings_outlast_a_later_change_until_they_are_dismissed(b
   })
 }
 
+export async function warning_names_its_statement_and_goes_with_the_next_change_of_its_object(browser, node) {
+  if (!node.user) return 'needs authentication'
+
+  await withSensor(browser, node, async (page) => {
+    const setDuration = async (duration) => {
+      await button(page, 'Alter policy autogen').click()
+      await field(page.getByRole('dialog'), 'Duration').fill(duration)
+      await submit(page, 'Alter policy')
+    }
+    const warning = lastWarnings(page).getByText(/^After ALTER RETENTION POLICY .* DURATION \w+: .*stay on disk until/)
+    await go(page, 'schema', { db: HOME })
+
+    await setDuration('7d')
+    await warning.waitFor()
+    await setDuration('INF')
+    await lastWarnings(page).waitFor({ state: 'detached' })
+  })
+}
+
 export async function policy_dialogs_name_the_tokens_that_are_cut_off_and_the_time_to_take_back(browser, node) {
   if (!node.user) return 'needs authentication'
 
