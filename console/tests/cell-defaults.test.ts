@@ -1,6 +1,7 @@
 import { deepEqual, equal, match } from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Look, specOf, withKind, withLook, withSpec } from '../src/dashboards/cell-editor/edits'
+import { specForNewCell } from '../src/dashboards/cell-editor/starting-query'
 import type { DashboardCell } from '../src/dashboards/document'
 import { readCell } from '../src/dashboards/model'
 import { valueAge } from '../src/dashboards/views/value-age'
@@ -54,6 +55,16 @@ test('a change of kind in a cell’s menu keeps a built query', () => {
   const chart = withSpec({ kind: 'Xy' }, 0, withSelection({ lang: 'influxql' }, CLICKED))
 
   deepEqual(withKind(chart, { kind: 'Single_Stat' }).queries, chart.queries)
+})
+
+test('a new gauge from the Query page keeps a query that was typed, or whose aggregate was chosen', () => {
+  const choices: Partial<Selection>[] = [{ function: 'max' }, { interval: '1d' }, { interval: 'range' }]
+  const built = choices.map((chosen) => withSelection({}, { ...CLICKED, ...chosen }))
+  const typed = { ...withSelection({}, CLICKED), q: 'SELECT mean(v) FROM m' }
+
+  for (const spec of [...built, typed]) {
+    deepEqual(specForNewCell(spec, readCell({ kind: 'Xy' }), readCell({ kind: 'Gauge' })), spec)
+  }
 })
 
 test('a click chooses a sensor’s value before its attributes, and its state for a cell of states', () => {

@@ -7,8 +7,9 @@ import { languageOf } from '../language'
 import { barsOf } from '../result/bars'
 import { chartOf } from '../result/lines'
 import { evidentStates } from '../result/states'
+import { specForNewCell } from './cell-editor/starting-query'
 import type { CellQuery, DashboardCell } from './document'
-import type { Kind } from './model'
+import { type Kind, readCell } from './model'
 
 const SIZES: Partial<Record<Kind, { width: number; height: number }>> = {
   Single_Stat: { width: 3, height: 2 },
@@ -51,7 +52,7 @@ export function suggestedKind(execution: Execution): Kind {
 export const suggestedName = ({ spec }: Execution): string => activeSelection(spec)?.measurement ?? ''
 
 export function newCell(execution: Execution, name: string, kind: Kind): DashboardCell {
-  const { spec } = execution
+  const spec = specForNewCell(execution.spec, readCell(blankCell()), readCell({ kind }))
   const language = languageOf(spec)
   const selection = activeSelection(spec) && spec.selection
   const query: CellQuery = {

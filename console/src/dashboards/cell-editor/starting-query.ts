@@ -29,6 +29,14 @@ export function startingSpec(spec: QuerySpec, cell: CellModel): QuerySpec {
   return withSelection(spec, { ...started, groupBy: startingGroups(cell, started) })
 }
 
+/** A gauge or a single value from the Query page would show a chart's mean. Any other choice of function stays. */
+export function specForNewCell(spec: QuerySpec, chart: CellModel, cell: CellModel): QuerySpec {
+  const selection = activeSelection(spec)
+  const hasDefaultFunction = selection && selection.function === startingAggregation(chart, selection).function
+
+  return hasDefaultFunction && isSingleValue(cell) ? specForKind(spec, chart, cell) : spec
+}
+
 /** The query after a change of its cell's kind. What the user has typed or chosen stays, but a ranking has no time axis. */
 export function specForKind(spec: QuerySpec, before: CellModel, after: CellModel): QuerySpec {
   const selection = activeSelection(spec)

@@ -1,7 +1,7 @@
 // What cells show with the fewest clicks, and whether it can be read. The range is fixed, so no test depends on the clock.
 import { equal, ok } from 'node:assert/strict'
 import { button, field } from '../admin.mjs'
-import { go } from '../browser.mjs'
+import { go, isAnswered } from '../browser.mjs'
 import { call, cellOf, inRows, withDashboards } from '../dashboard-page.mjs'
 import { DB, eventually, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
 
@@ -101,6 +101,56 @@ export function new_gauge_shows_the_newest_series_and_its_age_in_each_language(b
     await tree(page).getByRole('checkbox', { name: 'load' }).check()
     await setting(page, 'Hold values').selectOption('1d')
     await showsNewestCharge()
+  })
+}
+
+export function last_values_of_several_sensors_are_bars_on_the_query_page_in_each_language(browser, node) {
+  const lines = [hoursBefore(0.6, 'tt,e=a v=1'), hoursBefore(0.4, 'tt,e=b v=9'), hoursBefore(0.2, 'tt,e=c v=4')]
+
+  return withPoints(browser, node, lines, async (page) => {
+    for (const lang of ['influxql', 'sql', 'flux']) {
+      await go(page, 'query', { db: DB, range: lastHours(1) })
+      await page.reload()
+      await setting(page, 'Language').selectOption(lang)
+      await button(tree(page), 'tt').click()
+      await setting(page, 'Function').selectOption('last')
+      await setting(page, 'Interval').selectOption('range')
+      await eventually(() => page.locator('.bars .value').allTextContents(), ['9', '4', '1'])
+    }
+  })
+}
+
+export function gauge_from_the_query_page_shows_the_last_value_and_not_a_mean(browser, node) {
+  const earlier = Array.from({ length: 3000 }, (_, at) => hoursBefore(0.21 + at / 100, 'cold,e=freezer v=-9.5'))
+  const lines = [...earlier, hoursBefore(0.205, 'cold,e=freezer v=-21.5')]
+
+  const test = async (page) => {
+    await go(page, 'query', { db: DB, range: lastHours(720) })
+    await page.reload()
+    await button(tree(page), 'cold').click()
+    await isAnswered(page)
+
+    await button(page, 'Add to dashboard…').click()
+    await field(page, 'Kind').selectOption('Gauge')
+    await field(page, 'Name of the new dashboard').fill('Home')
+    await button(page, 'Add').click()
+    await cellOf(page, 'cold').getByRole('img', { name: '-21.5' }).waitFor()
+  }
+  return withDashboards(node, () => withPoints(browser, node, lines, test))
+}
+
+export function single_value_in_sql_shows_a_text_or_a_boolean_and_not_its_tag(browser, node) {
+  const lines = [hoursBefore(0.2, 'door,e=front state="shut"'), hoursBefore(0.2, 'lamp,e=hall lit=true')]
+
+  return withCells(browser, node, { lines, cells: [], range: lastHours(1) }, async (page) => {
+    const preview = page.getByRole('article')
+    await button(page, 'New cell').click()
+    await field(page, 'Kind').selectOption({ label: 'Single value' })
+    await setting(page, 'Language').selectOption('sql')
+    await button(tree(page), 'door').click()
+    await preview.getByText('shut', { exact: true }).waitFor()
+    await button(tree(page), 'lamp').click()
+    await preview.getByText('true', { exact: true }).waitFor()
   })
 }
 
