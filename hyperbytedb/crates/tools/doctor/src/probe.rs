@@ -386,7 +386,8 @@ mod tests {
             files.filter(|path| path.extension().is_some_and(|extension| extension == "rs"));
         let tested: BTreeSet<String> = stems
             .map(|path| path.file_stem().unwrap().to_string_lossy().into_owned())
-            .filter(|name| name != "main" && name != "replay")
+            // The clients of PromQL have no InfluxDB from which they could move.
+            .filter(|name| !["main", "replay", "promql"].contains(&name.as_str()))
             .collect();
         assert_eq!(tested, PROBE_TABLES.map(|(id, _)| id.to_string()).into());
     }
