@@ -8,7 +8,7 @@ import { choose, chosenLabels, chosenRange, queryLink, useKeptGuesses, withOpeni
 import { Cell, placeStyle, requestsOf } from './cell'
 import { withKind } from './cell-editor/edits'
 import { type CellEdits, CellMenu } from './cell-menu'
-import { Controls, VariableNotices } from './controls'
+import { Controls } from './controls'
 import { RenameDialog } from './dialogs'
 import type { Dashboard, DashboardCell } from './document'
 import { type CellModel, cellName, queriesOf, readCell } from './model'
@@ -118,7 +118,6 @@ export function Board({ dashboard, parameters: chosen, onEdit, onOpenEditor }: P
         refresh={parameters.refresh}
         queue={queue}
       />
-      <VariableNotices variables={variables.resolved} />
       {parameters.range && !rangeOf(parameters.range) && (
         <p class="note lead">“{parameters.range}” is not a time range, so the last hour is shown.</p>
       )}

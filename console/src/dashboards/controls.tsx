@@ -37,7 +37,7 @@ function VariableSelect({ name, outcome }: { name: string; outcome: Outcome<Choi
 }
 
 /** Says once what is wrong with each variable, so that the cells need not repeat it. */
-export function VariableNotices({ variables }: { variables: Map<string, Outcome<Choices>> }): JSX.Element {
+function VariableNotices({ variables }: { variables: Map<string, Outcome<Choices>> }): JSX.Element {
   const failures = [...variables.values()].flatMap((outcome) => ('failure' in outcome ? [outcome.failure] : []))
   const replaced = [...variables].flatMap(([name, outcome]) =>
     'ready' in outcome && outcome.ready.missingLabel !== undefined ? [{ name, ...outcome.ready }] : [],
@@ -92,6 +92,7 @@ export function Controls({ variables, range, linkedZone, refresh = '', queue }: 
         {isSlow && <span class="note">Still waiting for the node</span>}
       </div>
       <ZoneNotice range={range} linkedZone={linkedZone} onChange={pickZone} />
+      <VariableNotices variables={variables} />
     </>
   )
 }

@@ -7,7 +7,7 @@ import { useShared } from '../../shared'
 import { zone } from '../../time/zone'
 import { chosenLabels, chosenRange } from '../address'
 import { Cell, requestsOf } from '../cell'
-import { Controls, VariableNotices } from '../controls'
+import { Controls } from '../controls'
 import type { DashboardCell, Variable } from '../document'
 import { readCell } from '../model'
 import { isUsableName } from '../queries/parameters'
@@ -95,7 +95,6 @@ export function CellEditor({ draft, definitions, parameters, onChange, onSave, o
         refresh={parameters.refresh}
         queue={queue}
       />
-      <VariableNotices variables={variables.resolved} />
       <div class="cell-editor">
         <div class="cell-grid">
           <Cell cell={previewed} place={PREVIEW_PLACE} requests={requests} queue={queue} />
