@@ -157,11 +157,11 @@ fn random_expressions_on_random_series_give_the_answers_of_prometheus() {
     let mut generator = Generator::new(rng.next_u64());
     let count = setting::size(300, 20_000);
 
-    let mut asked = 0;
-    while asked < count || !generator.uncovered().is_empty() {
-        asked += 1;
+    let mut query_count = 0;
+    while query_count < count || !generator.uncovered().is_empty() {
+        query_count += 1;
         assert!(
-            asked < count + 5000,
+            query_count < count + 5000,
             "never had a value: {:?}",
             generator.uncovered()
         );
@@ -180,7 +180,7 @@ fn random_expressions_on_random_series_give_the_answers_of_prometheus() {
         }
     }
 
-    eprintln!("{asked} expressions");
+    eprintln!("{query_count} expressions");
 
     for _ in 0..count / 20 {
         pair.compare_instant(&generator.expand("#matrix"), rng.between(START, END));

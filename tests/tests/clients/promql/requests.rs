@@ -116,7 +116,7 @@ fn missing_database_or_policy_is_not_found_on_every_route() {
 }
 
 #[test]
-fn what_prometheus_keeps_behind_feature_flags_is_refused_by_name() {
+fn experimental_features_are_refused_by_name() {
     let sandbox = Sandbox::new();
     let (_node, api) = start(&sandbox);
 
