@@ -268,9 +268,9 @@ export function long_dashboard_loads_four_near_cells_at_once_and_cancels_them_fo
 
   return withOpenDashboard(browser, node, [`m v=7 ${ago(60)}`], { charts: inRows(cells, 4) }, async (page, open) => {
     const requests = []
-    let cancelledCount = 0
+    // The Query page, on which the test begins, may have requests of its own to cancel.
+    const cancelledCount = () => requests.filter((request) => request.failure()).length
     let isHeld = true
-    page.on('requestfailed', () => cancelledCount++)
     await page.route('**/api/v2/query?*', (route) => {
       requests.push(route.request())
       return isHeld ? undefined : route.continue()
@@ -279,7 +279,7 @@ export function long_dashboard_loads_four_near_cells_at_once_and_cancels_them_fo
     await open()
     await eventually(() => requests.length, 4)
     await setting(page, 'Time range').selectOption('6h')
-    await eventually(() => [requests.length, cancelledCount], [8, 4])
+    await eventually(() => [requests.length, cancelledCount()], [8, 4])
 
     isHeld = false
     await setting(page, 'Time range').selectOption('24h')
