@@ -4,6 +4,7 @@
 
 mod deployed;
 mod expressions;
+mod large;
 mod samples;
 
 use process_tests::random::{self, SeededRng};
@@ -28,7 +29,10 @@ struct Pair {
 
 impl Pair {
     fn start() -> Self {
-        let sandbox = Sandbox::new();
+        Self::start_in(Sandbox::new())
+    }
+
+    fn start_in(sandbox: Sandbox) -> Self {
         let (node, ours) = start(&sandbox);
         let prometheus = Prometheus::start_receiving();
         Self {

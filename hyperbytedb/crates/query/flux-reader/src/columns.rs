@@ -5,7 +5,7 @@
 
 use query::error::QueryError;
 use query::scan::{FieldType, TableName, TimeSpan};
-use storage::FieldSelection;
+use storage::{FieldSelection, SeriesFilter};
 
 use crate::BucketReader;
 
@@ -16,9 +16,10 @@ pub struct Columns {
 }
 
 impl BucketReader<'_> {
-    /// The measurements of the bucket, sorted.
-    pub(crate) fn measurements(&self) -> Vec<String> {
-        let mut measurements = self.schema.measurements(&self.database, Some(&self.policy));
+    /// The measurements of the bucket in which a series may match `filter`, sorted.
+    pub(crate) fn measurements(&self, filter: &SeriesFilter) -> Vec<String> {
+        let policy = Some(self.policy.as_str());
+        let mut measurements = self.schema.measurements_for(&self.database, policy, filter);
         if let Some(snapshot) = self.reader.snapshot() {
             measurements.extend(snapshot.measurements());
             measurements.sort();

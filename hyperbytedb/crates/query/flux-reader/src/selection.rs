@@ -76,7 +76,7 @@ impl BucketReader<'_> {
         // Listing all measurements would make a panel slower with each one that it does not read.
         let measurements = match named_values(predicate, MEASUREMENT) {
             Some(names) => names.into_iter().map(str::to_owned).collect(),
-            None => self.measurements(),
+            None => self.measurements(&needed_tags(predicate)),
         };
         let mut tables: Vec<TableSelection> = Vec::new();
         for measurement in measurements {
@@ -204,5 +204,17 @@ fn named_values<'a>(predicate: &'a Predicate, column: &str) -> Option<BTreeSet<&
                 Some(all)
             }),
         _ => None,
+    }
+}
+
+/// A condition that the series of every matching point meets, whatever its measurement and its field are.
+fn needed_tags(predicate: &Predicate) -> SeriesFilter {
+    match predicate {
+        Predicate::Tag { key, .. } if ![MEASUREMENT, FIELD].contains(&&**key) => {
+            series_filter(predicate)
+        }
+        Predicate::And(operands) => SeriesFilter::And(operands.iter().map(needed_tags).collect()),
+        Predicate::Or(operands) => SeriesFilter::Or(operands.iter().map(needed_tags).collect()),
+        _ => SeriesFilter::Const(true),
     }
 }

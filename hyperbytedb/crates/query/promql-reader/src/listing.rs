@@ -75,7 +75,7 @@ impl PolicyReader<'_> {
 
         for matchers in request.selectors.iter().filter(|_| !time.is_empty()) {
             let matchers = Matchers::compile(matchers)?;
-            for candidate in self.candidates(&matchers) {
+            for candidate in self.candidates(&matchers, None) {
                 let Some(source) = self.source(&candidate, &matchers)? else {
                     continue;
                 };

@@ -1,14 +1,16 @@
 //! Finds the measurements and fields that a selector's matchers accept, and its condition on their tags.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use points::special::{SPECIAL_FIELD, VALUE_FIELD};
 use promql::{FIELD_LABEL, Matcher, NAME_LABEL};
 use query::error::QueryError;
 use query::expression::TextPattern;
+use query::read::Snapshot;
 use query::scan::{FieldRef, FieldType, TableName, TimeSpan};
 use query::window::ALL_TIMES;
-use storage::{FieldSelection, SeriesFilter};
+use storage::{FieldSelection, PolicyName, SeriesFilter, Table};
 
 use crate::PolicyReader;
 use crate::metrics::{is_label, metric_name, possible_sources};
@@ -74,8 +76,6 @@ fn too_large(matcher: &Matcher) -> QueryError {
 /// The compiled matchers of one selector.
 pub struct Matchers<'a> {
     conditions: Vec<Condition<'a>>,
-    /// The tags that a series cannot do without.
-    needed_tags: Vec<&'a str>,
     /// What the series of all measurements must meet.
     pub tags: SeriesFilter,
 }
@@ -91,25 +91,16 @@ impl<'a> Matchers<'a> {
             });
         }
 
-        let on_tags = || {
-            let all = conditions.iter();
-            all.filter(|condition| is_label(&condition.matcher.label))
-        };
-        let mut filters: Vec<SeriesFilter> = on_tags().map(Condition::to_filter).collect();
+        let mut filters: Vec<SeriesFilter> = conditions
+            .iter()
+            .filter(|condition| is_label(&condition.matcher.label))
+            .map(Condition::to_filter)
+            .collect();
         let tags = match filters.len() {
             0 | 1 => filters.pop().unwrap_or(SeriesFilter::Const(true)),
             _ => SeriesFilter::And(filters),
         };
-        let needed_tags = on_tags()
-            .filter(|condition| !condition.accepts(""))
-            .map(|condition| condition.matcher.label.as_str())
-            .collect();
-
-        Ok(Self {
-            conditions,
-            needed_tags,
-            tags,
-        })
+        Ok(Self { conditions, tags })
     }
 
     /// The only metric that can match, if the selector names one.
@@ -143,7 +134,7 @@ pub struct Metric {
 
 /// What a selector needs of one measurement.
 pub struct Source {
-    pub table: TableName,
+    pub table: Arc<TableName>,
     pub fields: Vec<FieldRef>,
     /// At least one.
     pub metrics: Vec<Metric>,
@@ -163,16 +154,18 @@ impl Source {
         self.fields.len() - 1
     }
 
-    /// Does nothing for a field that has only had strings.
-    fn add_metric(&mut self, name: String, field: &str, types: &[FieldType]) {
+    /// `types` are all that the field has had. Does nothing if that is only strings.
+    fn add_metric(
+        &mut self,
+        name: String,
+        field: &str,
+        mut types: impl Iterator<Item = FieldType> + Clone,
+    ) {
         let is_numeric =
-            |field_type: &&FieldType| !matches!(field_type, FieldType::String | FieldType::Boolean);
-        let numeric_type = types
-            .iter()
-            .filter(is_numeric)
-            .copied()
-            .reduce(|_, _| FieldType::Float);
-        let has_booleans = types.contains(&FieldType::Boolean);
+            |field_type: &FieldType| !matches!(field_type, FieldType::String | FieldType::Boolean);
+        let numeric_types = types.clone().filter(is_numeric);
+        let numeric_type = numeric_types.reduce(|_, _| FieldType::Float);
+        let has_booleans = types.any(|field_type| field_type == FieldType::Boolean);
         if numeric_type.is_none() && !has_booleans {
             return;
         }
@@ -186,6 +179,29 @@ impl Source {
         };
         self.metrics.push(metric);
     }
+
+    fn add_special_field(&mut self) {
+        let special_field = Some(self.add_field(SPECIAL_FIELD, FieldType::Integer));
+        let mut metrics = self.metrics.iter_mut();
+        match metrics.find(|metric| metric.field_name == VALUE_FIELD) {
+            Some(metric) => metric.special_field = special_field,
+            None => self.metrics.push(Metric {
+                name: self.table.measurement.clone(),
+                field_name: VALUE_FIELD.to_string(),
+                numbers: None,
+                booleans: None,
+                special_field,
+            }),
+        }
+    }
+}
+
+/// A measurement that may match a selector.
+pub struct Candidate<'m> {
+    table: Arc<Table>,
+    name: Arc<TableName>,
+    /// The only field that can match, if the selector names its metric.
+    only_field: Option<&'m str>,
 }
 
 impl PolicyReader<'_> {
@@ -197,132 +213,103 @@ impl PolicyReader<'_> {
         }
     }
 
-    /// The measurements that may match, each with the only field that can, if the selector names its metric.
+    /// The measurements that may match. Those that `snapshot` has kept for another selector are among them, even if the
+    /// index has lost their series since.
     pub(crate) fn candidates<'m>(
         &self,
         matchers: &Matchers<'m>,
-    ) -> Vec<(TableName, Option<&'m str>)> {
-        let Some(name) = matchers.name() else {
-            let all = self.schema.measurements(self.database, Some(self.policy));
-            return all
-                .iter()
-                .map(|name| (self.table_name(name), None))
+        snapshot: Option<&Snapshot>,
+    ) -> Vec<Candidate<'m>> {
+        let Some(metric) = matchers.name() else {
+            let all = self
+                .engine
+                .with_schema(|schema| schema.tables(Some(self.database)));
+            let candidates = all
+                .into_iter()
+                .filter(|table| table.policy() == self.policy);
+            let may_match = |Candidate { table, name, .. }: &Candidate<'_>| {
+                self.engine.may_have_series(table, &matchers.tags)
+                    || snapshot.is_some_and(|snapshot| snapshot.find(name).is_some())
+            };
+            return candidates
+                .map(|table| Candidate {
+                    name: table.name(),
+                    table,
+                    only_field: None,
+                })
+                .filter(may_match)
                 .collect();
         };
 
-        let mut sources = possible_sources(name);
+        let mut sources = possible_sources(metric);
         sources.dedup();
-        sources
-            .into_iter()
-            .map(|(measurement, field)| (self.table_name(measurement), Some(field)))
-            .collect()
-    }
-
-    /// The selected fields, each with all the types that it has had. Returns none if no series can match.
-    fn fields(
-        &self,
-        table: &TableName,
-        selection: FieldSelection<'_>,
-        matchers: &Matchers<'_>,
-    ) -> Vec<(String, Vec<FieldType>)> {
-        let info = self.schema.table(table, selection);
-        let Some(info) =
-            info.filter(|info| matchers.needed_tags.iter().all(|tag| info.has_tag(tag)))
-        else {
-            return Vec::new();
+        let policy = PolicyName {
+            database: self.database,
+            policy: self.policy,
         };
-
-        let with_types = |(field, resolved_type): (String, FieldType)| {
-            let others = info.other_types.iter().filter(|(other, _)| *other == field);
-            let types = others
-                .map(|(_, other_type)| *other_type)
-                .chain([resolved_type])
-                .collect();
-            (field, types)
-        };
-        info.fields.into_iter().map(with_types).collect()
+        self.engine.with_schema(|schema| {
+            let find = |(measurement, field)| {
+                Some(Candidate {
+                    table: Arc::clone(schema.find_table(policy, measurement)?),
+                    name: Arc::new(self.table_name(measurement)),
+                    only_field: Some(field),
+                })
+            };
+            sources.into_iter().filter_map(find).collect()
+        })
     }
 
     /// Returns `None` if the measurement has no matching metric.
     pub(crate) fn source(
         &self,
-        (table, only_field): &(TableName, Option<&str>),
+        candidate: &Candidate<'_>,
         matchers: &Matchers<'_>,
     ) -> Result<Option<Source>, QueryError> {
         self.context.check()?;
-        let measurement = &table.measurement;
-        let named = only_field.map(|field| BTreeSet::from([field]));
+        let Candidate {
+            table,
+            name,
+            only_field,
+        } = candidate;
+        let measurement = &name.measurement;
+        let may_read = |field: &str| only_field.is_none_or(|only| only == field);
+
+        let named = only_field.map(|field| BTreeSet::from([field, SPECIAL_FIELD]));
         let selection = named
             .as_ref()
             .map_or(FieldSelection::All, FieldSelection::Named);
-        if only_field.is_some_and(|field| matchers.accepts(&metric_name(measurement, field), field))
-        {
-            self.schema.check_complete(table)?;
-        }
-
+        let other_types = table.other_types();
+        let mut has_special_field = false;
         let mut source = Source {
-            table: table.clone(),
+            table: Arc::clone(name),
             fields: Vec::new(),
             metrics: Vec::new(),
         };
-        for (field, types) in self.fields(table, selection, matchers) {
-            let name = metric_name(measurement, &field);
-            if field != SPECIAL_FIELD && matchers.accepts(&name, &field) {
-                source.add_metric(name, &field, &types);
+        for (field, resolved_type) in table.selected_fields(selection) {
+            let others = other_types.iter().filter(|(other, _)| *other == field);
+            let mut types = others.map(|(_, other)| *other).chain([resolved_type]);
+            if field == SPECIAL_FIELD {
+                has_special_field = types.any(|field_type| field_type == FieldType::Integer);
+                continue;
+            }
+
+            let metric = metric_name(measurement, &field);
+            if matchers.accepts(&metric, &field) {
+                source.add_metric(metric, &field, types);
             }
         }
 
-        if only_field.is_none_or(|field| field == VALUE_FIELD)
-            && matchers.accepts(measurement, VALUE_FIELD)
+        if has_special_field && may_read(VALUE_FIELD) && matchers.accepts(measurement, VALUE_FIELD)
         {
-            self.add_special_field(&mut source, matchers);
-        }
-        if source.metrics.is_empty() {
-            return Ok(None);
+            source.add_special_field();
         }
 
-        self.schema.check_complete(table)?;
-        Ok(Some(source))
-    }
-
-    fn add_special_field(&self, source: &mut Source, matchers: &Matchers<'_>) {
-        let names = BTreeSet::from([SPECIAL_FIELD]);
-        let found = self.fields(&source.table, FieldSelection::Named(&names), matchers);
-        if !found
-            .iter()
-            .any(|(_, types)| types.contains(&FieldType::Integer))
-        {
-            return;
+        // A lost file may have been the only one with the field.
+        let is_named = |field| matchers.accepts(&metric_name(measurement, field), field);
+        if !source.metrics.is_empty() || only_field.is_some_and(is_named) {
+            self.engine.check_complete(table)?;
         }
-
-        let special_field = Some(source.add_field(SPECIAL_FIELD, FieldType::Integer));
-        match source
-            .metrics
-            .iter_mut()
-            .find(|metric| metric.field_name == VALUE_FIELD)
-        {
-            Some(metric) => metric.special_field = special_field,
-            None => source.metrics.push(Metric {
-                name: source.table.measurement.clone(),
-                field_name: VALUE_FIELD.to_string(),
-                numbers: None,
-                booleans: None,
-                special_field,
-            }),
-        }
-    }
-
-    /// Returns false if no two series of these sources can have the same labels.
-    pub(crate) fn may_repeat_labels(&self, sources: &[Source]) -> bool {
-        let [source] = sources else {
-            return true;
-        };
-
-        let info = self
-            .schema
-            .table(&source.table, FieldSelection::Named(&BTreeSet::new()));
-        source.metrics.len() > 1
-            || info.is_none_or(|info| !info.tag_keys.iter().all(|tag| is_label(tag)))
+        Ok((!source.metrics.is_empty()).then_some(source))
     }
 
     /// Says which metrics there are instead, if `metric` is a field of texts, or a measurement without the field `value`.

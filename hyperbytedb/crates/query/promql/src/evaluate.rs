@@ -10,10 +10,10 @@ use crate::binary::Operator;
 use crate::functions::{Relabeling, ValueFunction};
 use crate::json::decimal_text;
 use crate::plan::{Aggregator, Matrix, Operation, Plan, Root, Scalar, Source, Vector};
-use crate::series::{Groups, Series, Sink, StepMask, Steps, Values, emit, is_present};
+use crate::series::{Groups, Series, Sink, StepMask, Steps, Values, emit};
 use crate::storage::{Reserved, Samples, SeriesVisitor, Storage};
 use crate::windows::{WindowFunction, WindowPass, seconds};
-use crate::{Labels, Result, histogram};
+use crate::{Labels, Reduced, Reducer, Result, histogram};
 
 /// A warning may name a label's value, of which there can be millions.
 const MAX_WARNINGS: usize = 10;
@@ -84,11 +84,8 @@ impl Plan {
                 }
             }
             Root::Matrix(matrix) => {
-                evaluator.samples(matrix, &mut |labels, Samples { times, values }| {
-                    keep(
-                        labels,
-                        times.iter().copied().zip(values.iter().copied()).collect(),
-                    )
+                evaluator.reduce(matrix, Reducer(None), &mut |labels, series| {
+                    keep(labels, series.into_points())
                 })?;
                 sorted_matrix(all)
             }
@@ -266,32 +263,41 @@ impl<'a> Evaluator<'a> {
     }
 
     /// Visits the series that have samples in any window.
-    fn samples(&self, matrix: &Matrix, visit: &mut SeriesVisitor<'_>) -> Result<()> {
-        let mut buffer = SampleBuffer::new(self.storage);
+    fn reduce(
+        &self,
+        matrix: &Matrix,
+        reducer: Reducer<'_>,
+        visit: &mut SeriesVisitor<'_>,
+    ) -> Result<()> {
+        let inner = match &matrix.source {
+            Source::Stored { selector, .. } => {
+                return self.storage.select(*selector, reducer, visit);
+            }
+            Source::Subquery(inner) => inner,
+        };
 
-        match &matrix.source {
-            Source::Stored {
-                selector,
-                keeps_markers,
-                ..
-            } => self.storage.select(*selector, &mut |labels, samples| {
-                self.storage.check()?;
-                if *keeps_markers || samples.values.iter().all(|value| is_present(*value)) {
-                    return visit(labels, samples);
-                }
+        let mut memory = Reserved::new(self.storage);
+        let (mut times, mut values) = (Vec::new(), Vec::new());
+        self.vector(inner, &mut |series| {
+            let count = series.values.items.len();
+            memory.grow(count.saturating_sub(times.capacity()) * size_of::<(i64, f64)>())?;
+            times.clear();
+            values.clear();
+            times.reserve_exact(count);
+            values.reserve_exact(count);
+            for (step, value) in series.values.present() {
+                times.push(inner.steps.time(step));
+                values.push(value);
+            }
 
-                let all = samples
-                    .times
-                    .iter()
-                    .copied()
-                    .zip(samples.values.iter().copied());
-                buffer.visit(labels, all, visit)
-            }),
-            Source::Subquery(inner) => self.vector(inner, &mut |series| {
-                let times = series.values.range().map(|step| inner.steps.time(step));
-                buffer.visit(series.labels, times.zip(series.values.items), visit)
-            }),
-        }
+            let samples = Samples {
+                times: &times,
+                values: &values,
+            };
+            let mut reduced = Reduced::default();
+            reducer.add(&mut reduced, samples, true)?;
+            visit(series.labels, reduced)
+        })
     }
 
     fn window(
@@ -309,13 +315,14 @@ impl<'a> Evaluator<'a> {
         };
         let pass = WindowPass {
             storage: self.storage,
+            function,
             windows: matrix.windows,
             steps,
             parameters: parameters.as_deref().unwrap_or_default(),
         };
 
-        self.samples(matrix, &mut |labels, samples| {
-            emit(sink, labels, pass.apply(function, samples)?)
+        self.reduce(matrix, Reducer(Some(&pass)), &mut |labels, series| {
+            emit(sink, labels, series.values)
         })
     }
 
@@ -462,50 +469,5 @@ impl<'a> Evaluator<'a> {
         let merit = |series: &Series| sign * series.values.at(0).unwrap_or(f64::NAN);
         all.sort_by(|a, b| compare_nan_lowest(merit(b), merit(a)));
         all.into_iter().try_for_each(sink)
-    }
-}
-
-/// Room for the samples of one series without its markers and gaps.
-struct SampleBuffer<'a> {
-    times: Vec<i64>,
-    values: Vec<f64>,
-    memory: Reserved<'a>,
-}
-
-impl<'a> SampleBuffer<'a> {
-    fn new(storage: &'a dyn Storage) -> Self {
-        Self {
-            times: Vec::new(),
-            values: Vec::new(),
-            memory: Reserved::new(storage),
-        }
-    }
-
-    fn visit(
-        &mut self,
-        labels: Labels,
-        samples: impl ExactSizeIterator<Item = (i64, f64)>,
-        visit: &mut SeriesVisitor<'_>,
-    ) -> Result<()> {
-        let added = samples.len().saturating_sub(self.times.capacity());
-        self.memory.grow(added * size_of::<(i64, f64)>())?;
-        self.times.clear();
-        self.values.clear();
-        self.times.reserve_exact(samples.len());
-        self.values.reserve_exact(samples.len());
-
-        for (time, value) in samples.filter(|(_, value)| is_present(*value)) {
-            self.times.push(time);
-            self.values.push(value);
-        }
-        if self.times.is_empty() {
-            return Ok(());
-        }
-
-        let samples = Samples {
-            times: &self.times,
-            values: &self.values,
-        };
-        visit(labels, samples)
     }
 }

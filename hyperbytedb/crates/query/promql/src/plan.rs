@@ -55,8 +55,6 @@ pub(crate) enum Source {
         /// An index into [`Plan::selectors`].
         selector: usize,
         has_one_name: bool,
-        /// The markers stay for a plain selector, where they end the series, and are skipped in a range.
-        keeps_markers: bool,
     },
     Subquery(Vector),
 }
@@ -358,11 +356,11 @@ impl Planner {
             has_one_name: matchers
                 .iter()
                 .any(|matcher| matcher.requires(NAME_LABEL).is_some()),
-            keeps_markers,
         };
         self.selectors.push(Selector {
             matchers,
             time: windows.span(),
+            keeps_markers,
         });
         Ok(Matrix { source, windows })
     }

@@ -36,7 +36,7 @@ impl Steps {
     }
 
     /// The number of steps that lie before `time`.
-    fn count_before(self, time: i64) -> usize {
+    pub(crate) fn count_before(self, time: i64) -> usize {
         if time <= self.start {
             return 0;
         }

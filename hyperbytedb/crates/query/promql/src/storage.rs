@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::{Labels, Result};
+use crate::{Labels, Reduced, Reducer, Result};
 
 /// A condition on one label. A series that lacks the label has the empty text there.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -27,6 +27,8 @@ impl Matcher {
 pub struct Selector {
     pub matchers: Vec<Matcher>,
     pub time: RangeInclusive<i64>,
+    /// The markers stay for a plain selector, where they end the series, and are left out of a range.
+    pub keeps_markers: bool,
 }
 
 /// The samples of one series. The times ascend strictly, and a value may be [`STALE`](crate::STALE).
@@ -37,15 +39,21 @@ pub struct Samples<'a> {
 }
 
 /// Receives one series. It may select other series meanwhile.
-pub type SeriesVisitor<'a> = dyn FnMut(Labels, Samples<'_>) -> Result<()> + 'a;
+pub type SeriesVisitor<'a> = dyn FnMut(Labels, Reduced) -> Result<()> + 'a;
 
-pub trait Storage {
-    /// Visits each series that has samples for the selector with this index in [`Plan::selectors`](crate::Plan::selectors).
-    /// No two have the same labels.
+pub trait Storage: Sync {
+    /// Visits each series that has samples for the selector with this index in [`Plan::selectors`](crate::Plan::selectors),
+    /// after `reducer` has been given these samples, on any thread. No two series have the same labels, and their order
+    /// depends only on the data.
     ///
     /// # Errors
-    /// When the samples cannot be read, or `visit` fails.
-    fn select(&self, selector: usize, visit: &mut SeriesVisitor<'_>) -> Result<()>;
+    /// When the samples cannot be read, or `reducer` or `visit` fails.
+    fn select(
+        &self,
+        selector: usize,
+        reducer: Reducer<'_>,
+        visit: &mut SeriesVisitor<'_>,
+    ) -> Result<()>;
 
     /// # Errors
     /// When the query must stop.

@@ -76,6 +76,7 @@ impl Windows {
 /// One window function, ready for the samples of any series.
 pub(crate) struct WindowPass<'a> {
     pub storage: &'a dyn Storage,
+    pub function: WindowFunction,
     pub windows: Windows,
     /// The times of the steps themselves.
     pub steps: Steps,
@@ -84,27 +85,52 @@ pub(crate) struct WindowPass<'a> {
 }
 
 impl WindowPass<'_> {
-    pub fn apply(&self, function: WindowFunction, samples: Samples<'_>) -> Result<Values> {
+    /// The values at some steps. `samples` must include all those of their windows.
+    pub fn apply(&self, samples: Samples<'_>, steps: Range<usize>) -> Result<Values> {
+        let (Some(&first), Some(&last)) = (samples.times.first(), samples.times.last()) else {
+            return Ok(Values::default());
+        };
+
+        let alive = self.windows.ends.within(first..last + self.windows.length);
+        let series = SeriesPass {
+            pass: self,
+            samples,
+            steps: steps.start.max(alive.start)..steps.end.min(alive.end),
+        };
+        series.apply()
+    }
+}
+
+/// A window function on the samples of one series.
+struct SeriesPass<'a> {
+    pass: &'a WindowPass<'a>,
+    samples: Samples<'a>,
+    steps: Range<usize>,
+}
+
+impl SeriesPass<'_> {
+    fn apply(&self) -> Result<Values> {
+        let Self { pass, samples, .. } = *self;
         let Samples { times, values } = samples;
         let last_two = |window: &Range<usize>| (window.len() > 1).then(|| window.end - 2);
 
-        match function {
+        match pass.function {
             WindowFunction::Reduce(reduction) => {
-                with_accumulator!(reduction, reduce(self, samples))
+                with_accumulator!(reduction, reduce(self))
             }
-            WindowFunction::First => self.slide(times, |_, window| Some(values[window.start])),
-            WindowFunction::Last => self.slide(times, |_, window| Some(values[window.end - 1])),
-            WindowFunction::Timestamp => self.slide(times, |_, window| {
+            WindowFunction::First => self.slide(|_, window| Some(values[window.start])),
+            WindowFunction::Last => self.slide(|_, window| Some(values[window.end - 1])),
+            WindowFunction::Timestamp => self.slide(|_, window| {
                 let last = window.end - 1;
                 is_present(values[last]).then(|| seconds(times[last]))
             }),
             WindowFunction::Rate | WindowFunction::Increase | WindowFunction::Delta => {
-                self.extrapolate(function, samples)
+                self.extrapolate()
             }
-            WindowFunction::InstantDelta => self.slide(times, |_, window| {
+            WindowFunction::InstantDelta => self.slide(|_, window| {
                 last_two(&window).map(|index| values[index + 1] - values[index])
             }),
-            WindowFunction::InstantRate => self.slide(times, |_, window| {
+            WindowFunction::InstantRate => self.slide(|_, window| {
                 let index = last_two(&window)?;
                 let (previous, last) = (values[index], values[index + 1]);
                 let rise = if last < previous {
@@ -114,83 +140,72 @@ impl WindowPass<'_> {
                 };
                 Some(rise / seconds(times[index + 1] - times[index]))
             }),
-            WindowFunction::Derivative => self.slide(times, |_, window| {
+            WindowFunction::Derivative => self.slide(|_, window| {
                 let origin = times[window.start];
                 fit_line(samples, window, origin).map(|line| line.slope)
             }),
-            WindowFunction::Prediction => self.slide(times, |step, window| {
-                let line = fit_line(samples, window, self.steps.time(step))?;
-                Some(line.slope * self.parameters[step] + line.intercept)
+            WindowFunction::Prediction => self.slide(|step, window| {
+                let line = fit_line(samples, window, pass.steps.time(step))?;
+                Some(line.slope * pass.parameters[step] + line.intercept)
             }),
-            WindowFunction::Changes => self.count_pairs(samples, |previous, next| {
+            WindowFunction::Changes => self.count_pairs(|previous, next| {
                 next != previous && !(next.is_nan() && previous.is_nan())
             }),
-            WindowFunction::Resets => self.count_pairs(samples, is_reset),
+            WindowFunction::Resets => self.count_pairs(is_reset),
         }
     }
 
     /// Calls `compute` with each step whose window has samples, and with their indices.
-    fn slide(
-        &self,
-        times: &[i64],
-        mut compute: impl FnMut(usize, Range<usize>) -> Option<f64>,
-    ) -> Result<Values> {
-        let Windows { ends, length } = self.windows;
-        let (Some(&first), Some(&last)) = (times.first(), times.last()) else {
-            return Ok(Values::default());
-        };
-
-        let steps = ends.within(first..last + length);
-        let mut values = Values {
-            first: steps.start,
-            items: Vec::with_capacity(steps.len()),
-        };
-        let mut window = 0..0;
+    fn slide(&self, mut compute: impl FnMut(usize, Range<usize>) -> Option<f64>) -> Result<Values> {
+        let Windows { ends, length } = self.pass.windows;
+        let times = self.samples.times;
+        let mut items = vec![STALE; self.steps.len()];
+        let (mut window_start, mut window_end) = (Cursor::default(), Cursor::default());
         let mut unchecked_samples = 0;
-        for step in steps {
+
+        for (step, item) in self.steps.clone().zip(&mut items) {
             let end = ends.time(step);
-            window.end = advance(times, window.end, end);
-            window.start = advance(times, window.start, end - length);
-
-            let value = (!window.is_empty()).then(|| compute(step, window.clone()));
-            values.items.push(value.flatten().unwrap_or(STALE));
-
+            let window = window_start.advance(times, end - length)..window_end.advance(times, end);
             unchecked_samples += window.len() + 1;
+            if !window.is_empty() {
+                *item = compute(step, window).unwrap_or(STALE);
+            }
+
             if unchecked_samples > SAMPLES_PER_CHECK {
                 unchecked_samples = 0;
-                self.storage.check()?;
+                self.pass.storage.check()?;
             }
         }
-        Ok(values)
-    }
-
-    fn count_pairs(
-        &self,
-        samples: Samples<'_>,
-        is_counted: impl Fn(f64, f64) -> bool,
-    ) -> Result<Values> {
-        let pairs = find_pairs(samples.values, is_counted);
-        self.slide(samples.times, |_, window| {
-            Some(pairs_within(&pairs, &window).len() as f64)
+        Ok(Values {
+            first: self.steps.start,
+            items,
         })
     }
 
+    fn count_pairs(&self, is_counted: impl Fn(f64, f64) -> bool) -> Result<Values> {
+        let pairs = find_pairs(self.samples.values, is_counted);
+        self.slide(|_, window| Some(pairs_within(&pairs, &window).len() as f64))
+    }
+
     /// `rate`, `increase` and `delta`.
-    fn extrapolate(&self, function: WindowFunction, samples: Samples<'_>) -> Result<Values> {
-        let Samples { times, values } = samples;
-        let Windows { ends, length } = self.windows;
-        let is_counter = function != WindowFunction::Delta;
+    fn extrapolate(&self) -> Result<Values> {
+        let Samples { times, values } = self.samples;
+        let Windows { ends, length } = self.pass.windows;
+        let is_counter = self.pass.function != WindowFunction::Delta;
         let resets = if is_counter {
             find_pairs(values, is_reset)
         } else {
             Vec::new()
         };
-        let unit_seconds = match function {
+        let unit_seconds = match self.pass.function {
             WindowFunction::Rate => seconds(length),
             _ => 1.0,
         };
 
-        self.slide(times, |step, window| {
+        // Scrapes are regular, so most windows have the shape of the previous one. That saves its seven divisions.
+        let mut known_shape = WindowShape::default();
+        let mut known_factor = f64::NAN;
+        self.slide(|step, window| {
             let (first, last) = (window.start, window.end - 1);
             if first == last {
                 return None;
@@ -201,44 +216,97 @@ impl WindowPass<'_> {
                 .fold(values[last] - values[first], |sum, &index| {
                     sum + values[index]
                 });
-            let sampled = seconds(times[last] - times[first]);
-            let usual_interval = sampled / (last - first) as f64;
-            let margin = |gap: i64| match seconds(gap) {
-                gap if gap >= usual_interval * MAX_GAP_INTERVALS => usual_interval / 2.0,
-                gap => gap,
+            let end = ends.time(step);
+            let shape = WindowShape {
+                before: times[first] - (end - length),
+                after: end - times[last],
+                intervals: last - first,
             };
 
-            let end = ends.time(step);
-            let mut before = margin(times[first] - (end - length));
-            if is_counter && change > 0.0 && values[first] >= 0.0 {
-                // A counter was never negative.
-                before = before.min(sampled * (values[first] / change));
+            // A counter was never negative. Zero can lie within the margin only if the first value is this small.
+            if is_counter && values[first] < 2.0 * change && values[first] >= 0.0 {
+                let share_to_zero = values[first] / change;
+                return Some(change * (shape.stretch(length, share_to_zero) / unit_seconds));
             }
-            let covered = sampled + before + margin(end - times[last]);
-            Some(change * (covered / sampled / unit_seconds))
+            if shape != known_shape {
+                known_shape = shape;
+                known_factor = shape.stretch(length, f64::INFINITY) / unit_seconds;
+            }
+            Some(change * known_factor)
         })
     }
 }
 
-fn reduce<A: Accumulator>(pass: &WindowPass<'_>, samples: Samples<'_>) -> Result<Values> {
-    pass.slide(samples.times, |step, window| {
-        let parameter = pass.parameters.get(step).copied().unwrap_or(f64::NAN);
-        A::reduce(&samples.values[window], parameter)
+/// Where the samples lie in a window.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct WindowShape {
+    /// The time before the first sample.
+    before: i64,
+    /// The time after the last one.
+    after: i64,
+    /// The number of intervals between samples.
+    intervals: usize,
+}
+
+impl WindowShape {
+    /// The factor by which the change between the samples is extrapolated. The time that this adds before the first sample
+    /// is at most `max_share_before` times that between the samples.
+    fn stretch(self, window_length: i64, max_share_before: f64) -> f64 {
+        let sampled = seconds(window_length - self.before - self.after);
+        let usual_interval = sampled / self.intervals as f64;
+        let margin = |gap: i64| match seconds(gap) {
+            gap if gap >= usual_interval * MAX_GAP_INTERVALS => usual_interval / 2.0,
+            gap => gap,
+        };
+
+        let before = margin(self.before).min(sampled * max_share_before);
+        (sampled + before + margin(self.after)) / sampled
+    }
+}
+
+fn reduce<A: Accumulator>(series: &SeriesPass<'_>) -> Result<Values> {
+    series.slide(|step, window| {
+        let parameter = series.pass.parameters.get(step).copied();
+        A::reduce(
+            &series.samples.values[window],
+            parameter.unwrap_or(f64::NAN),
+        )
     })
 }
 
-/// The index of the first time after `limit`, which is not before `from`.
-fn advance(times: &[i64], from: usize, limit: i64) -> usize {
-    const STRIDE: usize = 8;
+/// One end of the window, as an index into the times.
+#[derive(Default)]
+struct Cursor {
+    index: usize,
+    /// How far it has moved last time. With regular samples, it moves as far again.
+    stride: usize,
+}
 
-    let mut index = from;
-    while times.get(index + STRIDE).is_some_and(|time| *time <= limit) {
-        index += STRIDE;
+impl Cursor {
+    /// Moves to the first time after `limit`, which is at least the previous limit.
+    #[inline]
+    fn advance(&mut self, times: &[i64], limit: i64) -> usize {
+        let guess = self.index + self.stride;
+        match times.get(guess.wrapping_sub(1)..guess + 1) {
+            Some(&[before, after]) if before <= limit && limit < after => self.index = guess,
+            _ => self.search(times, limit),
+        }
+        self.index
     }
-    while times.get(index).is_some_and(|time| *time <= limit) {
-        index += 1;
+
+    fn search(&mut self, times: &[i64], limit: i64) {
+        const LEAP: usize = 8;
+
+        let mut index = self.index;
+        while times.get(index + LEAP).is_some_and(|time| *time <= limit) {
+            index += LEAP;
+        }
+        while times.get(index).is_some_and(|time| *time <= limit) {
+            index += 1;
+        }
+        self.stride = index - self.index;
+        self.index = index;
     }
-    index
 }
 
 fn is_reset(previous: f64, next: f64) -> bool {
@@ -248,12 +316,20 @@ fn is_reset(previous: f64, next: f64) -> bool {
 /// The indices of the values that satisfy a condition with their successors. With these, a long window costs no more than
 /// a short one.
 fn find_pairs(values: &[f64], is_found: impl Fn(f64, f64) -> bool) -> Vec<usize> {
-    values
-        .array_windows()
-        .enumerate()
-        .filter(|(_, [previous, next])| is_found(*previous, *next))
-        .map(|(index, _)| index)
-        .collect()
+    const BLOCK: usize = 64;
+
+    let successors = values.get(1..).unwrap_or_default();
+    let blocks = values.chunks(BLOCK).zip(successors.chunks(BLOCK));
+    let mut indices = Vec::new();
+    for (start, (block, successors)) in (0..).step_by(BLOCK).zip(blocks) {
+        let findings = || block.iter().zip(successors).map(|(a, b)| is_found(*a, *b));
+        // Most blocks have no such pair, and a test that never stops early is vectorized.
+        if findings().fold(false, |any, is_found| any | is_found) {
+            let found = (start..).zip(findings()).filter(|(_, is_found)| *is_found);
+            indices.extend(found.map(|(index, _)| index));
+        }
+    }
+    indices
 }
 
 fn pairs_within<'a>(pairs: &'a [usize], window: &Range<usize>) -> &'a [usize] {

@@ -11,7 +11,8 @@ mod snapshot;
 
 pub use direct::{
     Contest, DirectReader, FieldPoints, GroupSlice, GroupSlices, NewestPoints, PartialAggregates,
-    PointOrder, PointSelection, SeriesPoints, SeriesScan, SeriesStream, TableCall, TableColumn,
-    TablePeriod, TableRange, TopPoints, aggregate_table, scan_table,
+    PointOrder, PointSelection, SelectedSeries, SeriesBatch, SeriesPoints, SeriesRows, SeriesScan,
+    SeriesStream, TableCall, TableColumn, TablePeriod, TableRange, TopPoints, aggregate_table,
+    scan_table,
 };
 pub use snapshot::Snapshot;

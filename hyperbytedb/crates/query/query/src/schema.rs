@@ -105,6 +105,15 @@ pub trait SchemaView: Send + Sync {
     fn policies(&self, database: &str) -> Option<Vec<PolicyInfo>>;
     /// The measurements with at least one series in a policy, or in any policy for `None`.
     fn measurements(&self, database: &str, policy: Option<&str>) -> Vec<String>;
+    /// As [`SchemaView::measurements`], but may leave out those in which no series matches `filter`.
+    fn measurements_for(
+        &self,
+        database: &str,
+        policy: Option<&str>,
+        _filter: &SeriesFilter,
+    ) -> Vec<String> {
+        self.measurements(database, policy)
+    }
     /// Returns true if [`SchemaView::measurements`] contains a measurement.
     fn has_measurement(&self, database: &str, policy: Option<&str>, name: &str) -> bool;
     fn table(&self, table: &TableName, fields: FieldSelection<'_>) -> Option<TableInfo>;

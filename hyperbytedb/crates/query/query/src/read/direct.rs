@@ -39,7 +39,7 @@ mod winners;
 use std::sync::Arc;
 use std::time::Instant;
 
-use storage::Engine;
+use storage::{Engine, SeriesSet};
 
 use self::nearest_rows::NarrowedView;
 use self::units::ScanUnits;
@@ -53,7 +53,9 @@ use crate::scan::{
     TimeSpan,
 };
 
-pub use series::{FieldPoints, SeriesPoints, SeriesScan, SeriesStream};
+pub use series::{
+    FieldPoints, SelectedSeries, SeriesBatch, SeriesPoints, SeriesRows, SeriesScan, SeriesStream,
+};
 pub use slices::{GroupSlice, GroupSlices};
 pub use table_scan::{
     NewestPoints, PartialAggregates, PointOrder, PointSelection, TableCall, TableColumn,
@@ -102,6 +104,11 @@ impl DirectReader {
     }
 
     #[must_use]
+    pub fn max_threads(&self) -> usize {
+        self.max_threads
+    }
+
+    #[must_use]
     pub fn snapshot(&self) -> Option<&Snapshot> {
         self.views.snapshot.as_ref()
     }
@@ -130,6 +137,9 @@ impl ScanReader for DirectReader {
         if let Some(stats) = context.scan_budget.stats() {
             let plan = base_plan(&view);
             stats.record_scan(plan.files, plan.series);
+        }
+        if view.selection().is_some_and(SeriesSet::is_empty) {
+            return Ok(Box::new(std::iter::empty()));
         }
 
         if fully_filtered

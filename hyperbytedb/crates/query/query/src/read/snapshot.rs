@@ -1,8 +1,8 @@
 //! Keeps each table that a statement reads as it was at one moment.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use foldhash::HashMap;
 use parking_lot::Mutex;
 use storage::{Engine, ReadView, StorageError, TableName, TableSnapshot, TimeSpan};
 
@@ -13,7 +13,7 @@ use crate::scan_budget::ScanBudget;
 #[derive(Clone)]
 pub struct Snapshot {
     /// Has `None` for a table that did not exist.
-    tables: Arc<Mutex<BTreeMap<TableName, Option<KeptTable>>>>,
+    tables: Arc<Mutex<HashMap<Arc<TableName>, Option<KeptTable>>>>,
     /// The times that its readers are expected to read. The files and runs of other times are not kept, since a slow
     /// client would hold their space.
     reach: TimeSpan,
@@ -98,7 +98,13 @@ impl Snapshot {
             snapshot: Arc::new(snapshot),
             time,
         });
-        tables.insert(table.clone(), taken.clone());
+        // A statement may keep thousands of tables, so it shares their names instead of copying them.
+        let own_name = taken.as_ref().map(|kept| kept.snapshot.table().name());
+        let name = own_name.filter(|name| **name == *table);
+        tables.insert(
+            name.unwrap_or_else(|| Arc::new(table.clone())),
+            taken.clone(),
+        );
         Ok(taken)
     }
 
@@ -109,11 +115,13 @@ impl Snapshot {
         Some(kept.snapshot)
     }
 
-    /// The measurements whose snapshots have been taken.
+    /// The measurements whose snapshots have been taken, sorted.
     #[must_use]
     pub fn measurements(&self) -> Vec<String> {
         let tables = self.tables.lock();
-        tables.keys().map(|name| name.measurement.clone()).collect()
+        let mut names: Vec<String> = tables.keys().map(|name| name.measurement.clone()).collect();
+        names.sort_unstable();
+        names
     }
 
     /// A snapshot in which only these of its tables exist.
@@ -122,7 +130,7 @@ impl Snapshot {
         let all = self.tables.lock();
         let tables = names.into_iter().map(|name| {
             let kept = all.get(&name).cloned().flatten();
-            (name, kept)
+            (Arc::new(name), kept)
         });
         Self {
             tables: Arc::new(Mutex::new(tables.collect())),

@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use points::FieldType;
-use storage::{Engine, FieldSelection, Policy, PolicyName, Schema, Table, TagListing, TimeSpan};
+use storage::{
+    Engine, FieldSelection, Policy, PolicyName, Schema, SeriesFilter, Table, TagListing, TimeSpan,
+};
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -154,9 +156,19 @@ impl SchemaView for EngineSchema {
     }
 
     fn measurements(&self, database: &str, policy: Option<&str>) -> Vec<String> {
+        self.measurements_for(database, policy, &SeriesFilter::Const(true))
+    }
+
+    fn measurements_for(
+        &self,
+        database: &str,
+        policy: Option<&str>,
+        filter: &SeriesFilter,
+    ) -> Vec<String> {
         let names: BTreeSet<String> = self
             .tables(database, policy)
             .into_iter()
+            .filter(|table| self.engine.may_have_series(table, filter))
             .filter(|table| self.engine.has_series(table))
             .map(|table| table.name().measurement.clone())
             .collect();

@@ -37,6 +37,10 @@ impl<'a> TableSeries<'a> {
         listing: Option<TagListing<'_>>,
     ) -> Result<Option<Self>, QueryError> {
         let SeriesSelection { filter, budget, .. } = selection;
+        if !engine.may_have_series(&table, filter) {
+            return Ok(None);
+        }
+
         let view = match selection.time {
             None => None,
             Some(time) => match engine.read_view(&table.name(), time)? {

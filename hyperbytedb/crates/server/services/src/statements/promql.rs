@@ -1,21 +1,26 @@
 //! The queries and lists of Prometheus' HTTP API, as requests to the read service.
 
 use std::collections::BTreeSet;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use auth::{Forbidden, Identity, may_use_policy};
+use bytes::Bytes;
 use http_server::layers::RequestId;
 use promql::json::{Flush, write_answer, write_labels, write_listing, write_text};
 use promql::{Plan, Schedule, Value};
 use promql_reader::{ListRequest, NodeStorage, PolicyReader};
 use query::context::QueryContext;
 use query::error::QueryError;
+use query::scan_budget::ScanBudget;
 use replication::Duty;
 use storage::{Action, Bucket, DatabasePin, ResourceId, Schema};
 
 use super::admission::QueryPermit;
+use super::influxql_read::threads_may_block;
 use super::query_thread;
+use super::request::InlineBudget;
 use super::response::{ReadResponse, panic_error};
 use super::running::{RunningQueries, RunningText};
 use super::service::QueryService;
@@ -89,6 +94,18 @@ pub enum PromqlQuestion {
 }
 
 impl PromqlQuestion {
+    /// Returns true if parsing it takes little time and little of the stack, which an inline attempt shares with the server.
+    fn is_short(&self) -> bool {
+        const MAX_BYTES: usize = 1 << 10;
+
+        match self {
+            Self::Query { text, .. } => text.len() <= MAX_BYTES,
+            Self::List { selectors, .. } => {
+                selectors.iter().map(String::len).sum::<usize>() <= MAX_BYTES
+            }
+        }
+    }
+
     /// What `SHOW QUERIES` and the statement summary show.
     fn text(&self) -> String {
         match self {
@@ -161,9 +178,41 @@ impl Read for PromqlRequest {
         let permit = slot.ok_or(QueryError::Killed)?;
         service.statistics.queries_executed.add(1);
 
+        if running.request.question.is_short()
+            && threads_may_block()
+            && let Some(result) = tokio::task::block_in_place(|| run_inline(&running, &service))
+        {
+            return result.map(ReadResponse::Complete);
+        }
+
         let (stream, chunks) = ResultStream::open(&running, Some(permit));
         let thread = query_thread::spawn_in_span(move || run(&running, &service, stream));
         ReadResponse::started(chunks, thread, panic_error).await
+    }
+}
+
+/// Returns the complete response, or `None` if the request exceeds the budget of an inline attempt.
+fn run_inline(
+    running: &RunningRead<PromqlRequest>,
+    service: &QueryService,
+) -> Option<Result<Bytes, PromqlError>> {
+    let _inline = tracing::debug_span!("short").entered();
+    let limits = InlineBudget::BLOCKING;
+    let budget = ScanBudget::new(Some(limits.max_rows));
+    let budget = budget.with_inline_deadline(Some(Instant::now() + limits.max_time));
+
+    let check_size = |out: &mut Vec<u8>, context: &QueryContext| {
+        if out.len() <= limits.max_bytes {
+            return Ok(());
+        }
+        context.scan_budget.mark_exceeded();
+        Err(QueryError::ScanLimit)
+    };
+    let attempt = AssertUnwindSafe(|| write_response(running, service, budget, check_size));
+    match catch_unwind(attempt) {
+        Ok(Err(PromqlError::Query(QueryError::ScanLimit))) => None,
+        Ok(result) => Some(result.map(Bytes::from)),
+        Err(_panic) => Some(Err(panic_error())),
     }
 }
 
@@ -173,8 +222,36 @@ fn run(
     service: &QueryService,
     mut stream: ResultStream,
 ) -> Result<(), PromqlError> {
+    let send = |out: &mut Vec<u8>, context: &QueryContext| {
+        if out.len() < CHUNK_BYTES {
+            return Ok(());
+        }
+        let chunk = std::mem::replace(out, Vec::with_capacity(2 * CHUNK_BYTES)).into();
+        context.scan_budget.exclude_wait(|| stream.send_part(chunk));
+        context.check()
+    };
+
+    match write_response(running, service, ScanBudget::new(None), send) {
+        Ok(rest) => {
+            stream.buffer = rest;
+            stream.finish();
+        }
+        Err(error) if stream.has_started() => stream.break_off(&error.to_string()),
+        Err(error) => return Err(error),
+    }
+    Ok(())
+}
+
+/// Returns the bytes that `flush` has not taken away.
+fn write_response(
+    running: &RunningRead<PromqlRequest>,
+    service: &QueryService,
+    budget: ScanBudget,
+    mut flush: impl FnMut(&mut Vec<u8>, &QueryContext) -> Result<(), QueryError>,
+) -> Result<Vec<u8>, PromqlError> {
     let context = QueryContext {
         deadline: running.deadline,
+        scan_budget: Arc::new(budget),
         ..running.context(service)
     };
     let text = running.request.question.text();
@@ -185,14 +262,7 @@ fn run(
 
     let mut out = Vec::new();
     let mut flush = |out: &mut Vec<u8>| {
-        if out.len() < CHUNK_BYTES {
-            return Ok(());
-        }
-        let chunk = std::mem::take(out).into();
-        context.scan_budget.exclude_wait(|| stream.send_part(chunk));
-        context
-            .check()
-            .map_err(|error| promql::Error::Storage(Box::new(error)))
+        flush(out, &context).map_err(|error| promql::Error::Storage(Box::new(error)))
     };
     let result = running.statement(statement, &context, |report| {
         let execution = Execution::new(&running.request, service, &context)?;
@@ -203,18 +273,13 @@ fn run(
     });
 
     match result {
-        Ok(()) => {
-            stream.buffer = out;
-            stream.finish();
-        }
-        Err(error) if stream.has_started() => stream.break_off(&error.to_string()),
+        Ok(()) => Ok(out),
         Err(PromqlError::Query(error @ QueryError::Killed)) => {
             let reason = service.running.error_message(&error, &context.cancelled);
-            return Err(QueryError::Unavailable(reason).into());
+            Err(QueryError::Unavailable(reason).into())
         }
-        Err(error) => return Err(error),
+        Err(error) => Err(error),
     }
-    Ok(())
 }
 
 /// A request whose user may read its retention policy.
@@ -280,6 +345,7 @@ impl<'a> Execution<'a> {
 
     fn reader(&self) -> PolicyReader<'_> {
         PolicyReader {
+            engine: &self.service.engine,
             reader: &self.service.reader,
             schema: self.service.schema.as_ref(),
             context: self.context,

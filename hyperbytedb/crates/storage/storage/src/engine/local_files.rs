@@ -8,6 +8,7 @@ use crate::catalog::file::FileEntry;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::files::{FileHandle, SummaryStatus};
+use crate::series::filter::SeriesFilter;
 use crate::summarize::{report_failures, summarize};
 use crate::table::Table;
 
@@ -115,6 +116,15 @@ impl Engine {
     pub fn has_series(&self, table: &Table) -> bool {
         // A file that returns is indexed before it stops counting as skipped, so this order misses none.
         !self.skipped_files(table).is_empty() || table.series_count() > 0
+    }
+
+    /// Returns false if a table certainly has no series that matches a filter. This is far quicker than taking a view. A
+    /// table that lacks files may have any series, so that its read fails instead of returning nothing.
+    #[must_use]
+    pub fn may_have_series(&self, table: &Table, filter: &SeriesFilter) -> bool {
+        !self.skipped_files(table).is_empty()
+            || self.check_complete(table).is_err()
+            || table.with_series(|index| filter.may_match(index))
     }
 
     /// Like [`Table::tag_keys`], but includes the keys in the files that a recovery has skipped.

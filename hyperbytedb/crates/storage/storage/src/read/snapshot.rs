@@ -36,6 +36,12 @@ impl TableSnapshot {
         }
     }
 
+    /// The table, which goes on changing.
+    #[must_use]
+    pub fn table(&self) -> &Table {
+        &self.whole.table
+    }
+
     /// A view of an inclusive time range.
     #[must_use]
     pub fn view(&self, time: TimeSpan) -> ReadView {

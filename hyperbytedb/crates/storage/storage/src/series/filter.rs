@@ -8,7 +8,10 @@ use regex_syntax::hir::literal::{ExtractKind, Extractor};
 use regex_syntax::hir::{Hir, HirKind, Look};
 
 use crate::series::tag_index::{Postings, TagValues};
-use crate::series::tag_pairs;
+use crate::series::{SeriesIndex, tag_pairs};
+
+/// [`SeriesFilter::may_match`] runs under a table's lock, so it does not look at longer lists of conditions or values.
+const MAX_LOOKUPS: usize = 32;
 
 /// A condition on tags. A missing tag has the empty value.
 #[derive(Debug, Clone)]
@@ -208,6 +211,33 @@ impl SeriesFilter {
             let pair = tags.iter().find(|(tag, _)| tag == tag_key);
             pair.map_or("", |(_, value)| value)
         })
+    }
+
+    /// Returns false if the index lacks a tag or a value that the condition needs. This only looks them up, and builds no set.
+    pub(crate) fn may_match(&self, index: &SeriesIndex) -> bool {
+        let has_value = |key: &str, value: &str| {
+            let values = index.tag_index().values(key);
+            value.is_empty() || values.is_some_and(|values| values.get(value).is_some())
+        };
+
+        match self {
+            Self::Const(result) => *result,
+            Self::Equal { key, value } => has_value(key, value),
+            Self::Match { key, pattern } => match pattern.listed_values() {
+                Some(listed) if listed.len() <= MAX_LOOKUPS => {
+                    listed.iter().any(|value| has_value(key, value))
+                }
+                _ => index.value_count(key) > 0 || pattern.is_match(""),
+            },
+            Self::And(parts) => {
+                let mut first_parts = parts.iter().take(MAX_LOOKUPS);
+                first_parts.all(|part| part.may_match(index))
+            }
+            Self::Or(parts) => {
+                parts.len() > MAX_LOOKUPS || parts.iter().any(|part| part.may_match(index))
+            }
+            Self::Not(_) | Self::EqualKeys(..) => true,
+        }
     }
 
     /// The cost of evaluating the condition. Cheaper conditions also tend to select fewer series.

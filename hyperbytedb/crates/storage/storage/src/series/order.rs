@@ -245,6 +245,13 @@ impl SeriesIndex {
         self.tag_index().values(key).map_or(0, TagValues::len)
     }
 
+    /// Returns true if all series have the same value of a tag, or all lack it.
+    #[must_use]
+    pub fn is_uniform(&self, key: &str) -> bool {
+        let values = self.tag_index().values(key);
+        values.is_none_or(|values| values.len() == 1 && values.series().len() == self.live().len())
+    }
+
     /// The sorted tag keys that pass `filter` and, if a set is given, occur in one of its series.
     pub fn tag_keys(
         &self,

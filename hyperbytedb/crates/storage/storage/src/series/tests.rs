@@ -336,6 +336,18 @@ proptest! {
     }
 
     #[test]
+    fn quick_checks_of_the_index_agree_with_its_series(steps in steps(), filter in filter()) {
+        let (index, model) = apply_steps(&steps);
+
+        prop_assert!(filter.may_match(&index) || model.selected(&filter).is_empty());
+        let all = model.selected(&SeriesFilter::Const(true));
+        for key in KEYS {
+            let values: BTreeSet<_> = all.iter().map(|tags| tags.get(key)).collect();
+            prop_assert_eq!(index.is_uniform(key), values.len() <= 1);
+        }
+    }
+
+    #[test]
     fn index_holds_only_tags_of_live_series(steps in steps()) {
         let (index, model) = apply_steps(&steps);
         prop_assert_eq!(index.len(), model.0.len());
@@ -376,6 +388,26 @@ fn keys_read(work: impl FnOnce()) -> usize {
     KEYS_READ.set(0);
     work();
     KEYS_READ.get()
+}
+
+#[test]
+fn filter_that_needs_a_missing_tag_or_value_cannot_match() {
+    let index = large_index();
+    let matching = |key: &str, pattern| SeriesFilter::Match {
+        key: key.to_owned(),
+        pattern: ValuePattern::new(Regex::new(pattern).unwrap()),
+    };
+
+    for filter in [
+        equal("region", "r10"),
+        equal("zone", "r01"),
+        matching("region", "^(r10|r11)$"),
+        matching("zone", "r"),
+        SeriesFilter::And(vec![equal("region", "r01"), equal("host", "none")]),
+        SeriesFilter::Or(vec![equal("region", "r10"), equal("host", "none")]),
+    ] {
+        assert!(!filter.may_match(&index), "{filter:?}");
+    }
 }
 
 #[test]

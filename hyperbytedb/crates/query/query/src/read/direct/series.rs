@@ -3,6 +3,7 @@
 //! Storage keeps the rows of a series together, so unlike a scan of rows, this sorts no rows and repeats no tags. If the
 //! points do not fit into a share of the memory limit, the series are read in several parts.
 
+mod batches;
 mod builder;
 mod part;
 
@@ -10,6 +11,7 @@ use arrow_array::{ArrayRef, Int64Array};
 use parking_lot::Mutex;
 use storage::{ReadView, SeriesId};
 
+pub use self::batches::{SelectedSeries, SeriesBatch, SeriesRows};
 use self::builder::{FieldRows, PartBuilder};
 use self::part::Part;
 use super::DirectReader;
@@ -84,7 +86,7 @@ impl DirectReader {
         context: &QueryContext,
     ) -> Result<Option<SeriesStream>, QueryError> {
         context.check()?;
-        let scan = request.to_scan();
+        let scan = request.clone().into_scan();
         let Some((view, fully_filtered)) = open_view(&self.views, &scan, context)? else {
             return Ok(None);
         };
@@ -107,7 +109,7 @@ impl DirectReader {
         let mut stream = SeriesStream {
             view,
             fully_filtered,
-            scan: request.to_scan(),
+            scan: request.clone().into_scan(),
             fields: request.fields,
             threads: self.max_threads,
             context: context.clone(),
@@ -120,15 +122,15 @@ impl DirectReader {
 }
 
 impl SeriesScan {
-    fn to_scan(&self) -> Scan {
+    fn into_scan(self) -> Scan {
         Scan {
-            table: self.table.clone(),
+            table: self.table,
             time: self.time,
-            filter: self.filter.clone(),
+            filter: self.filter,
             dimensions: Vec::new(),
             descending: false,
             output: ScanOutput::Rows {
-                fields: self.fields.clone(),
+                fields: self.fields,
                 tags: Vec::new(),
                 limit: None,
                 top_n: None,
@@ -136,6 +138,12 @@ impl SeriesScan {
             },
         }
     }
+}
+
+fn sort_by_key(view: &ReadView, series: &mut [SeriesId]) {
+    view.table.with_series(|index| {
+        series.sort_unstable_by(|a, b| index.key(*a).cmp(index.key(*b)));
+    });
 }
 
 impl SeriesStream {
@@ -155,9 +163,7 @@ impl SeriesStream {
             parts = SPLIT_FACTOR;
         }
         let mut series: Vec<SeriesId> = self.view.series_in_range().into_iter().collect();
-        self.view.table.with_series(|index| {
-            series.sort_unstable_by(|a, b| index.key(*a).cmp(index.key(*b)));
-        });
+        sort_by_key(&self.view, &mut series);
         self.schedule(&series, parts);
         Ok(())
     }

@@ -1,0 +1,134 @@
+//! The evaluator's view of the node. All selectors of a plan see the tables at one moment.
+
+mod selector_read;
+
+use std::sync::atomic::AtomicU64;
+use std::time::Instant;
+
+use parking_lot::Mutex;
+use promql::{Plan, Reducer, Selector, SeriesVisitor, Storage};
+use query::error::QueryError;
+use query::memory_budget::Reservation;
+use query::read::{DirectReader, Snapshot};
+use query::scan::TimeSpan;
+use storage::SeriesFilter;
+
+use self::selector_read::SelectorRead;
+use crate::PolicyReader;
+use crate::failure::{Failure, to_promql};
+use crate::selection::{Matchers, Source, time_span};
+
+/// Where the series of one selector are.
+struct Selection {
+    time: TimeSpan,
+    tags: SeriesFilter,
+    keeps_markers: bool,
+    sources: Vec<Source>,
+}
+
+/// The node as one query sees it.
+pub struct NodeStorage<'a> {
+    policy: PolicyReader<'a>,
+    snapshot: Snapshot,
+    /// Reads the snapshot.
+    reader: DirectReader,
+    selections: Vec<Selection>,
+    memory: Mutex<Reservation>,
+    /// The cost of all reads so far.
+    cost: AtomicU64,
+    /// Says why a selector has found nothing, where that looks like a mistake.
+    pub warnings: Vec<String>,
+}
+
+impl<'a> NodeStorage<'a> {
+    /// Takes the snapshots of all tables that the plan reads.
+    ///
+    /// # Errors
+    /// When a pattern is too large, a table is known to lack points, or the query must stop.
+    pub fn new(policy: PolicyReader<'a>, plan: &Plan) -> Result<Self, QueryError> {
+        let spans = plan.selectors().iter().map(selector_span);
+        let reach = spans.filter(|span| !span.is_empty()).reduce(TimeSpan::hull);
+        let snapshot = Snapshot::new(reach.unwrap_or(TimeSpan::ALL));
+        let mut storage = Self {
+            policy,
+            reader: policy.reader.at(Some(snapshot.clone())),
+            snapshot,
+            selections: Vec::new(),
+            memory: Mutex::new(Reservation::new(policy.context)),
+            cost: AtomicU64::new(0),
+            warnings: Vec::new(),
+        };
+
+        for selector in plan.selectors() {
+            storage.add_selection(selector)?;
+        }
+        storage.warnings.sort_unstable();
+        storage.warnings.dedup();
+        Ok(storage)
+    }
+
+    fn add_selection(&mut self, selector: &Selector) -> Result<(), QueryError> {
+        let time = selector_span(selector);
+        self.policy.context.check()?;
+        let matchers = Matchers::compile(&selector.matchers)?;
+        let mut sources = Vec::new();
+
+        let candidates = self.policy.candidates(&matchers, Some(&self.snapshot));
+        for candidate in candidates.iter().filter(|_| !time.is_empty()) {
+            // If a field is altered before the snapshot is taken, the next attempt looks up the fields that it has.
+            loop {
+                let looked_up_at = Instant::now();
+                let Some(source) = self.policy.source(candidate, &matchers)? else {
+                    break;
+                };
+                if self
+                    .reader
+                    .keep(&source.table, time, looked_up_at, self.policy.context)?
+                {
+                    self.memory.get_mut().grow(source.memory_bytes())?;
+                    sources.push(source);
+                    break;
+                }
+            }
+        }
+
+        if let Some(name) = matchers.name().filter(|_| sources.is_empty()) {
+            self.warnings.extend(self.policy.explain_missing(name));
+        }
+        self.selections.push(Selection {
+            time,
+            tags: matchers.tags,
+            keeps_markers: selector.keeps_markers,
+            sources,
+        });
+        Ok(())
+    }
+}
+
+fn selector_span(selector: &Selector) -> TimeSpan {
+    time_span(*selector.time.start(), *selector.time.end())
+}
+
+impl Storage for NodeStorage<'_> {
+    fn select(
+        &self,
+        selector: usize,
+        reducer: Reducer<'_>,
+        visit: &mut SeriesVisitor<'_>,
+    ) -> promql::Result<()> {
+        let read = SelectorRead::new(self, &self.selections[selector], reducer);
+        read.run(visit).map_err(|Failure(error)| error)
+    }
+
+    fn check(&self) -> promql::Result<()> {
+        self.policy.context.check().map_err(to_promql)
+    }
+
+    fn reserve(&self, bytes: usize) -> promql::Result<()> {
+        self.memory.lock().grow(bytes).map_err(to_promql)
+    }
+
+    fn release(&self, bytes: usize) {
+        self.memory.lock().shrink(bytes);
+    }
+}
