@@ -446,7 +446,7 @@ section! {
     pub struct Chdb {
         /// If `server.max_concurrent_queries` is 0, twice this number of queries execute concurrently (1 to 128).
         pub pool_size: usize = 4,
-        /// Maximum number of threads of one InfluxQL query or SQL statement. 0 = one per core.
+        /// Maximum number of threads of one query, in any language. 0 = one per core.
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub max_threads: usize = 0,
     }

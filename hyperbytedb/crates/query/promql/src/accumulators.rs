@@ -11,12 +11,22 @@ pub(crate) trait Accumulator: Default + Clone {
     /// Only a quantile has a `parameter`. Returns `None` if nothing was added.
     fn finish(&mut self, parameter: f64) -> Option<f64>;
 
+    /// What adding these values gives, if there is a quicker way to it.
+    fn from_values(_values: &[f64]) -> Option<Self> {
+        None
+    }
+
     fn reduce(values: &[f64], parameter: f64) -> Option<f64> {
-        let mut accumulator = Self::default();
-        for &value in values {
-            accumulator.add(value);
-        }
-        accumulator.finish(parameter)
+        let one_by_one = || {
+            let mut accumulator = Self::default();
+            for &value in values {
+                accumulator.add(value);
+            }
+            accumulator
+        };
+        Self::from_values(values)
+            .unwrap_or_else(one_by_one)
+            .finish(parameter)
     }
 }
 
@@ -45,6 +55,18 @@ impl Compensated {
         Self { sum, lost }
     }
 
+    /// The same as [`Compensated::plus`] for each value, but without a branch, by Knuth's method. `None` unless all is finite.
+    fn from_finite(values: &[f64]) -> Option<Self> {
+        let mut all = Self::default();
+        for &value in values {
+            let sum = all.sum + value;
+            let added = sum - all.sum;
+            all.lost += (all.sum - (sum - added)) + (value - added);
+            all.sum = sum;
+        }
+        all.total().is_finite().then_some(all)
+    }
+
     fn map(self, scale: impl Fn(f64) -> f64) -> Self {
         Self {
             sum: scale(self.sum),
@@ -64,6 +86,13 @@ pub(crate) struct Sum {
 }
 
 impl Accumulator for Sum {
+    fn from_values(values: &[f64]) -> Option<Self> {
+        Some(Self {
+            sum: Compensated::from_finite(values)?,
+            has_values: !values.is_empty(),
+        })
+    }
+
     fn add(&mut self, value: f64) {
         self.sum = self.sum.plus(value);
         self.has_values = true;
@@ -83,6 +112,14 @@ pub(crate) struct Mean {
 }
 
 impl Accumulator for Mean {
+    fn from_values(values: &[f64]) -> Option<Self> {
+        Some(Self {
+            sum_or_mean: Compensated::from_finite(values)?,
+            count: values.len() as f64,
+            is_running: false,
+        })
+    }
+
     fn add(&mut self, value: f64) {
         let earlier_count = self.count;
         self.count += 1.0;
@@ -265,3 +302,30 @@ macro_rules! with_accumulator {
     }};
 }
 pub(crate) use with_accumulator;
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    fn both_ways<A: Accumulator>(values: &[f64]) -> [String; 2] {
+        let mut accumulator = A::default();
+        values.iter().for_each(|value| accumulator.add(*value));
+        [accumulator.finish(0.0), A::reduce(values, 0.0)].map(|result| format!("{result:?}"))
+    }
+
+    proptest! {
+        #[test]
+        fn sum_and_mean_of_a_window_equal_those_of_values_that_are_added_one_by_one(
+            values in prop::collection::vec(
+                prop_oneof![20 => -1e3..1e3, 5 => any::<f64>(), 1 => prop::sample::select(&[f64::MAX, f64::MIN, f64::INFINITY, f64::NAN])],
+                0..12,
+            ),
+        ) {
+            for [slow, quick] in [both_ways::<Sum>(&values), both_ways::<Mean>(&values)] {
+                prop_assert_eq!(slow, quick);
+            }
+        }
+    }
+}
