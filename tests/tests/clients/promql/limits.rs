@@ -165,6 +165,58 @@ fn very_many_series_are_aggregated_on_a_small_machine_but_not_returned_at_every_
 }
 
 #[test]
+fn all_fields_of_a_wide_measurement_are_summed_at_many_steps_in_little_memory() {
+    let sandbox = Sandbox::new().with("query", "memory_max_mb", "4");
+    let (node, api) = start(&sandbox);
+    let fields: Vec<String> = (0..300).map(|field| format!("f{field}={field}")).collect();
+    let fields = fields.join(",");
+    let rows: String = (0..1100)
+        .map(|second| format!("wide {fields},value=1 {second}000000000\n"))
+        .collect();
+    node.client().write("db", &rows);
+    node.client().flush();
+
+    let reply = api.post(
+        "query_range",
+        &[
+            ("query", "sum({__name__=~'wide.*'})"),
+            ("start", "0"),
+            ("end", "1000"),
+            ("step", "0.25"),
+        ],
+    );
+
+    let steps = data(&reply)["result"][0]["values"].take();
+    let steps = steps.as_array().unwrap();
+    assert_eq!(steps.len(), 4001);
+    assert!(steps.iter().all(|step| step[1] == "44851"), "{steps:?}");
+}
+
+#[test]
+fn long_windows_of_which_only_one_fits_into_the_memory_are_computed_on_several_threads() {
+    const POINTS: u64 = 100_000;
+    let sandbox =
+        Sandbox::new()
+            .with("query", "memory_max_mb", "4")
+            .with("chdb", "max_threads", "4");
+    let (node, api) = start(&sandbox);
+    let hosts = ["a", "b", "c", "d"];
+    for host in hosts {
+        let rows: String = (1..=POINTS)
+            .map(|millisecond| format!("m,host={host} value=1 {millisecond}000000\n"))
+            .collect();
+        node.client().write("db", &rows);
+    }
+
+    let reply = api.query("sum_over_time(m[1h])", "1000");
+
+    assert_eq!(
+        lines(&reply),
+        hosts.map(|host| format!("{{host={host}}} {POINTS}"))
+    );
+}
+
+#[test]
 fn short_expression_with_huge_patterns_or_labels_is_refused_before_it_takes_the_memory() {
     let sandbox = small_machine();
     let (node, api) = start(&sandbox);

@@ -12,7 +12,7 @@ use query::window::ALL_TIMES;
 
 use crate::PolicyReader;
 use crate::metrics::{is_label, series_labels};
-use crate::selection::{Matchers, Source, time_span};
+use crate::selection::{Matchers, Metric, Source, time_span};
 
 /// Which series a list is about.
 #[derive(Debug, Clone)]
@@ -24,6 +24,18 @@ pub struct ListRequest {
     pub end_ms: i64,
     /// A list has its first items up to this number.
     pub limit: usize,
+}
+
+/// A measurement that a selector accepts.
+struct Listed<'a> {
+    measurement: &'a str,
+    sources: &'a [Source],
+}
+
+impl Listed<'_> {
+    fn metrics(&self) -> impl Iterator<Item = &Metric> {
+        self.sources.iter().flat_map(|source| &source.metrics)
+    }
 }
 
 /// The first items in their order, each once.
@@ -62,7 +74,7 @@ impl PolicyReader<'_> {
         &self,
         request: &ListRequest,
         item_bytes: fn(&T) -> usize,
-        add: impl Fn(&Source, SeriesSelection<'_>, &mut FirstItems<T>) -> Result<(), QueryError>,
+        add: impl Fn(&Listed<'_>, SeriesSelection<'_>, &mut FirstItems<T>) -> Result<(), QueryError>,
     ) -> Result<BTreeSet<T>, QueryError> {
         self.schema.await_deletes();
         let time = time_span(request.start_ms, request.end_ms);
@@ -76,8 +88,13 @@ impl PolicyReader<'_> {
         for matchers in request.selectors.iter().filter(|_| !time.is_empty()) {
             let matchers = Matchers::compile(matchers)?;
             for candidate in self.candidates(&matchers, None) {
-                let Some(source) = self.source(&candidate, &matchers)? else {
+                let sources = self.sources(&candidate, &matchers)?;
+                let Some(Source { table, .. }) = sources.first() else {
                     continue;
+                };
+                let listed = Listed {
+                    measurement: &table.measurement,
+                    sources: &sources,
                 };
 
                 let budget = self.context.index_budget();
@@ -87,7 +104,7 @@ impl PolicyReader<'_> {
                     policy: Some(self.policy),
                     budget: &budget,
                 };
-                add(&source, selection, &mut first)?;
+                add(&listed, selection, &mut first)?;
                 self.context.check_search(&budget)?;
             }
         }
@@ -96,10 +113,10 @@ impl PolicyReader<'_> {
 
     fn has_series(
         &self,
-        source: &Source,
+        listed: &Listed<'_>,
         selection: SeriesSelection<'_>,
     ) -> Result<bool, QueryError> {
-        let measurement = &source.table.measurement;
+        let measurement = listed.measurement;
         let mut keys = self
             .schema
             .series(self.database, measurement, selection, 1)?;
@@ -109,14 +126,14 @@ impl PolicyReader<'_> {
     /// # Errors
     /// When points cannot be read, or the request exceeds a limit.
     pub fn series(&self, request: &ListRequest) -> Result<BTreeSet<Labels>, QueryError> {
-        self.list(request, Labels::memory_bytes, |source, selection, first| {
-            let measurement = &source.table.measurement;
+        self.list(request, Labels::memory_bytes, |listed, selection, first| {
+            let measurement = listed.measurement;
             for key in self
                 .schema
                 .series(self.database, measurement, selection, request.limit)?
             {
                 self.context.check()?;
-                for metric in &source.metrics {
+                for metric in listed.metrics() {
                     first.add(series_labels(&metric.name, &key))?;
                 }
             }
@@ -127,11 +144,11 @@ impl PolicyReader<'_> {
     /// # Errors
     /// As [`PolicyReader::series`].
     pub fn label_names(&self, request: &ListRequest) -> Result<BTreeSet<String>, QueryError> {
-        self.list(request, TEXT_BYTES, |source, selection, first| {
+        self.list(request, TEXT_BYTES, |listed, selection, first| {
             let tags = self
                 .schema
-                .tag_keys(self.database, &source.table.measurement, selection)?;
-            if !tags.is_empty() || self.has_series(source, selection)? {
+                .tag_keys(self.database, listed.measurement, selection)?;
+            if !tags.is_empty() || self.has_series(listed, selection)? {
                 first.add(NAME_LABEL.to_string())?;
             }
 
@@ -151,7 +168,7 @@ impl PolicyReader<'_> {
             return self.metric_names(request);
         }
 
-        self.list(request, TEXT_BYTES, |source, selection, first| {
+        self.list(request, TEXT_BYTES, |listed, selection, first| {
             let values = TagValuesRequest {
                 selection,
                 key_filter: &|tag| tag == label && is_label(tag),
@@ -167,17 +184,17 @@ impl PolicyReader<'_> {
                 }
             };
             self.schema
-                .tag_values(self.database, &source.table.measurement, &values, &mut add)?;
+                .tag_values(self.database, listed.measurement, &values, &mut add)?;
             outcome
         })
     }
 
     fn metric_names(&self, request: &ListRequest) -> Result<BTreeSet<String>, QueryError> {
-        self.list(request, TEXT_BYTES, |source, selection, first| {
-            if !self.has_series(source, selection)? {
+        self.list(request, TEXT_BYTES, |listed, selection, first| {
+            if !self.has_series(listed, selection)? {
                 return Ok(());
             }
-            let mut metrics = source.metrics.iter();
+            let mut metrics = listed.metrics();
             metrics.try_for_each(|metric| first.add(metric.name.clone()))
         })
     }

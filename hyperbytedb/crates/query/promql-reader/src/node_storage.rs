@@ -78,15 +78,17 @@ impl<'a> NodeStorage<'a> {
             // If a field is altered before the snapshot is taken, the next attempt looks up the fields that it has.
             loop {
                 let looked_up_at = Instant::now();
-                let Some(source) = self.policy.source(candidate, &matchers)? else {
+                let found = self.policy.sources(candidate, &matchers)?;
+                let Some(Source { table, .. }) = found.first() else {
                     break;
                 };
                 if self
                     .reader
-                    .keep(&source.table, time, looked_up_at, self.policy.context)?
+                    .keep(table, time, looked_up_at, self.policy.context)?
                 {
-                    self.memory.get_mut().grow(source.memory_bytes())?;
-                    sources.push(source);
+                    let bytes = found.iter().map(Source::memory_bytes).sum();
+                    self.memory.get_mut().grow(bytes)?;
+                    sources.extend(found);
                     break;
                 }
             }

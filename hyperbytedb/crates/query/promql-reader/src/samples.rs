@@ -18,13 +18,21 @@ use crate::selection::{MILLISECOND_NS, Metric};
 pub struct SampleBuffer {
     times: Vec<i64>,
     values: Vec<f64>,
-    /// False once a time has been added that is not after the previous one.
-    is_ascending: bool,
     has_special_samples: bool,
 }
 
 fn to_milliseconds(time_ns: i64) -> i64 {
-    time_ns.div_euclid(MILLISECOND_NS)
+    // A division without a sign takes half as long.
+    match u64::try_from(time_ns) {
+        Ok(since_1970) => (since_1970 / MILLISECOND_NS.cast_unsigned()).cast_signed(),
+        Err(_) => time_ns.div_euclid(MILLISECOND_NS),
+    }
+}
+
+fn are_ascending(times_ms: &[i64]) -> bool {
+    // Collecting the signs of the gaps needs no branch. Milliseconds are too small to overflow.
+    let gaps = times_ms.array_windows().map(|[a, b]| b - a - 1);
+    gaps.fold(0, |signs, gap| signs | gap) >= 0
 }
 
 fn is_marker(value: f64) -> bool {
@@ -32,10 +40,14 @@ fn is_marker(value: f64) -> bool {
 }
 
 impl SampleBuffer {
-    /// Its memory once it has the samples of some rows.
-    pub fn bytes_for(&self, series: &SeriesRows<'_>) -> usize {
+    /// Makes room for the samples of some rows, and returns its bytes.
+    pub fn make_room(&mut self, series: &SeriesRows<'_>) -> usize {
         let row_count: usize = series.pieces().map(|(_, rows)| rows.len()).sum();
-        row_count.max(self.times.capacity()) * size_of::<(i64, f64)>()
+        if row_count > self.times.capacity() {
+            self.times = Vec::with_capacity(row_count);
+            self.values = Vec::with_capacity(row_count);
+        }
+        self.times.capacity() * size_of::<(i64, f64)>()
     }
 
     /// Merges the fields of a metric. Of the points in one millisecond, the last is its sample.
@@ -46,7 +58,7 @@ impl SampleBuffer {
         keeps_markers: bool,
     ) -> Samples<'_> {
         self.collect(series, metric, to_milliseconds);
-        if !self.is_ascending {
+        if !are_ascending(&self.times) {
             self.collect(series, metric, |time_ns| time_ns);
             self.sort();
         }
@@ -70,7 +82,6 @@ impl SampleBuffer {
     ) {
         self.times.clear();
         self.values.clear();
-        self.is_ascending = true;
         self.has_special_samples = false;
 
         for (rows, range) in series.pieces() {
@@ -82,7 +93,8 @@ impl SampleBuffer {
             for column in columns(metric.numbers).chain(columns(metric.booleans)) {
                 visit_stretches(column, range.clone(), |stretch, entries| {
                     append_numbers(&mut self.values, column.entries(), entries);
-                    self.append_times(&rows.times[stretch], convert_time);
+                    let times = rows.times[stretch].iter().copied();
+                    self.times.extend(times.map(convert_time));
                 });
             }
 
@@ -92,24 +104,12 @@ impl SampleBuffer {
                     let sample = codes.and_then(|codes| special_sample(codes.value(entry)));
                     if let Some(sample) = sample {
                         self.values.push(sample);
-                        self.append_times(&rows.times[row..=row], convert_time);
+                        self.times.push(convert_time(rows.times[row]));
                         self.has_special_samples = true;
                     }
                 });
             }
         }
-    }
-
-    fn append_times(&mut self, times_ns: &[i64], convert: impl Fn(i64) -> i64) {
-        let mut previous = self.times.last().copied().unwrap_or(i64::MIN);
-        let mut is_ascending = self.is_ascending;
-        self.times.extend(times_ns.iter().map(|time_ns| {
-            let time = convert(*time_ns);
-            is_ascending &= previous < time;
-            previous = time;
-            time
-        }));
-        self.is_ascending = is_ascending;
     }
 
     /// Takes times in nanoseconds, and leaves milliseconds. Where a row has several values, the first counts.

@@ -16,6 +16,9 @@ use crate::PolicyReader;
 use crate::metrics::{is_label, metric_name, possible_sources};
 
 pub const MILLISECOND_NS: i64 = 1_000_000;
+/// A read holds the rows and the steps of this many fields of a measurement at once. A row takes room for each of them, even
+/// if it has only one.
+const MAX_METRICS_PER_SOURCE: usize = 16;
 /// The number of metrics that a warning suggests.
 const MAX_SUGGESTIONS: usize = 10;
 
@@ -132,7 +135,7 @@ pub struct Metric {
     pub special_field: Option<usize>,
 }
 
-/// What a selector needs of one measurement.
+/// Some of the metrics that a selector needs of one measurement.
 pub struct Source {
     pub table: Arc<TableName>,
     pub fields: Vec<FieldRef>,
@@ -141,6 +144,14 @@ pub struct Source {
 }
 
 impl Source {
+    fn new(table: &Arc<TableName>) -> Self {
+        Self {
+            table: Arc::clone(table),
+            fields: Vec::new(),
+            metrics: Vec::new(),
+        }
+    }
+
     pub fn memory_bytes(&self) -> usize {
         // A metric's name is at least as long as that of its field.
         let metric_bytes =
@@ -155,17 +166,12 @@ impl Source {
     }
 
     /// `types` are all that the field has had. Does nothing if that is only strings.
-    fn add_metric(
-        &mut self,
-        name: String,
-        field: &str,
-        mut types: impl Iterator<Item = FieldType> + Clone,
-    ) {
+    fn add_metric(&mut self, name: String, field: &str, types: &[FieldType]) {
         let is_numeric =
             |field_type: &FieldType| !matches!(field_type, FieldType::String | FieldType::Boolean);
-        let numeric_types = types.clone().filter(is_numeric);
+        let numeric_types = types.iter().copied().filter(is_numeric);
         let numeric_type = numeric_types.reduce(|_, _| FieldType::Float);
-        let has_booleans = types.any(|field_type| field_type == FieldType::Boolean);
+        let has_booleans = types.contains(&FieldType::Boolean);
         if numeric_type.is_none() && !has_booleans {
             return;
         }
@@ -179,19 +185,31 @@ impl Source {
         };
         self.metrics.push(metric);
     }
+}
 
-    fn add_special_field(&mut self) {
-        let special_field = Some(self.add_field(SPECIAL_FIELD, FieldType::Integer));
-        let mut metrics = self.metrics.iter_mut();
-        match metrics.find(|metric| metric.field_name == VALUE_FIELD) {
-            Some(metric) => metric.special_field = special_field,
-            None => self.metrics.push(Metric {
-                name: self.table.measurement.clone(),
-                field_name: VALUE_FIELD.to_string(),
-                numbers: None,
-                booleans: None,
-                special_field,
-            }),
+/// Gives the metric of the field `value` its markers, NaNs and infinities. A measurement may have nothing but these.
+fn add_special_field(sources: &mut Vec<Source>, table: &Arc<TableName>) {
+    let is_value = |metric: &Metric| metric.field_name == VALUE_FIELD;
+    if !sources
+        .iter()
+        .flat_map(|source| &source.metrics)
+        .any(is_value)
+    {
+        let mut source = Source::new(table);
+        source.metrics.push(Metric {
+            name: table.measurement.clone(),
+            field_name: VALUE_FIELD.to_string(),
+            numbers: None,
+            booleans: None,
+            special_field: None,
+        });
+        sources.push(source);
+    }
+
+    for source in sources {
+        if let Some(index) = source.metrics.iter().position(is_value) {
+            let field = source.add_field(SPECIAL_FIELD, FieldType::Integer);
+            source.metrics[index].special_field = Some(field);
         }
     }
 }
@@ -259,12 +277,12 @@ impl PolicyReader<'_> {
         })
     }
 
-    /// Returns `None` if the measurement has no matching metric.
-    pub(crate) fn source(
+    /// The matching metrics of a measurement.
+    pub(crate) fn sources(
         &self,
         candidate: &Candidate<'_>,
         matchers: &Matchers<'_>,
-    ) -> Result<Option<Source>, QueryError> {
+    ) -> Result<Vec<Source>, QueryError> {
         self.context.check()?;
         let Candidate {
             table,
@@ -279,37 +297,40 @@ impl PolicyReader<'_> {
             .as_ref()
             .map_or(FieldSelection::All, FieldSelection::Named);
         let other_types = table.other_types();
-        let mut has_special_field = false;
-        let mut source = Source {
-            table: Arc::clone(name),
-            fields: Vec::new(),
-            metrics: Vec::new(),
+        let types = |field: &str, resolved_type| {
+            let others = other_types.iter().filter(|(other, _)| other == field);
+            let others = others.map(|(_, other_type)| *other_type);
+            others.chain([resolved_type]).collect::<Vec<_>>()
         };
-        for (field, resolved_type) in table.selected_fields(selection) {
-            let others = other_types.iter().filter(|(other, _)| *other == field);
-            let mut types = others.map(|(_, other)| *other).chain([resolved_type]);
-            if field == SPECIAL_FIELD {
-                has_special_field = types.any(|field_type| field_type == FieldType::Integer);
-                continue;
-            }
+        let mut fields = table.selected_fields(selection);
+        let special = fields
+            .extract_if(.., |(field, _)| field == SPECIAL_FIELD)
+            .next();
+        let needs_special_field = special
+            .is_some_and(|(field, resolved)| types(&field, resolved).contains(&FieldType::Integer))
+            && may_read(VALUE_FIELD)
+            && matchers.accepts(measurement, VALUE_FIELD);
 
+        let mut sources: Vec<Source> = Vec::new();
+        for (field, resolved_type) in fields {
             let metric = metric_name(measurement, &field);
             if matchers.accepts(&metric, &field) {
-                source.add_metric(metric, &field, types);
+                let unfilled = sources.pop_if(|last| last.metrics.len() < MAX_METRICS_PER_SOURCE);
+                let mut source = unfilled.unwrap_or_else(|| Source::new(name));
+                source.add_metric(metric, &field, &types(&field, resolved_type));
+                sources.extend((!source.metrics.is_empty()).then_some(source));
             }
         }
-
-        if has_special_field && may_read(VALUE_FIELD) && matchers.accepts(measurement, VALUE_FIELD)
-        {
-            source.add_special_field();
+        if needs_special_field {
+            add_special_field(&mut sources, name);
         }
 
         // A lost file may have been the only one with the field.
         let is_named = |field| matchers.accepts(&metric_name(measurement, field), field);
-        if !source.metrics.is_empty() || only_field.is_some_and(is_named) {
+        if !sources.is_empty() || only_field.is_some_and(is_named) {
             self.engine.check_complete(table)?;
         }
-        Ok((!source.metrics.is_empty()).then_some(source))
+        Ok(sources)
     }
 
     /// Says which metrics there are instead, if `metric` is a field of texts, or a measurement without the field `value`.

@@ -3,7 +3,7 @@
 use crate::Result;
 use crate::series::{STALE, Values};
 use crate::storage::Samples;
-use crate::windows::WindowPass;
+use crate::windows::{WindowFunction, WindowPass, Windows};
 
 /// What becomes of the samples of each series. Without a window function, they are the result themselves.
 #[derive(Clone, Copy)]
@@ -26,6 +26,17 @@ impl Reducer<'_> {
     #[must_use]
     pub fn step_count(self) -> Option<usize> {
         self.0.map(|pass| pass.steps.count)
+    }
+
+    /// In about how many windows a sample is looked at. Most functions need only the ends of a window.
+    #[must_use]
+    pub fn visits_per_sample(self) -> u64 {
+        let Some(pass) = self.0.filter(|pass| pass.function.scans_window()) else {
+            return 0;
+        };
+        let Windows { ends, length } = pass.windows;
+        let overlap = length.checked_div(ends.interval).unwrap_or(i64::MAX);
+        overlap.unsigned_abs().min(ends.count as u64)
     }
 
     /// Adds samples that follow all earlier ones of the series. The result is complete after those with `is_last`.
@@ -97,7 +108,10 @@ impl Reduced {
             self.kept_values = Vec::new();
         } else {
             let start = ends.time(self.next_step) - pass.windows.length;
-            let unneeded = self.kept_times.partition_point(|time| *time <= start);
+            let unneeded = match pass.function {
+                WindowFunction::Last => self.kept_times.len().saturating_sub(1),
+                _ => self.kept_times.partition_point(|time| *time <= start),
+            };
             self.kept_times.drain(..unneeded);
             self.kept_values.drain(..unneeded);
         }
@@ -121,7 +135,6 @@ mod tests {
 
     use super::*;
     use crate::series::Steps;
-    use crate::windows::{WindowFunction, Windows};
     use crate::{SeriesVisitor, Storage};
 
     /// A window function asks its storage only whether it must stop.

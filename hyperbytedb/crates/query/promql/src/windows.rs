@@ -53,6 +53,11 @@ impl WindowFunction {
         })
     }
 
+    /// Returns true if it looks at every sample of each window.
+    pub fn scans_window(self) -> bool {
+        matches!(self, Self::Reduce(_) | Self::Derivative | Self::Prediction)
+    }
+
     pub fn keeps_name(self) -> bool {
         matches!(self, Self::First | Self::Last)
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use parking_lot::Mutex;
 use promql::{Labels, Reduced, Reducer, SeriesVisitor};
 use query::error::QueryError;
 use query::memory_budget::Reservation;
@@ -24,8 +25,9 @@ const WAITING_DIVISOR: usize = 8;
 const MAX_PACKET_BYTES: usize = 1 << 20;
 /// A packet has room for a series with all steps, and for this much more.
 const MIN_SPARE_BYTES: usize = 16 << 10;
-/// How many rows, and how many values of steps, take one cost unit of an inline attempt.
+/// How many rows, samples in windows, and values of steps take one cost unit of an inline attempt.
 const ROWS_PER_COST_UNIT: u64 = 16;
+const VISITS_PER_COST_UNIT: u64 = 64;
 const STEPS_PER_COST_UNIT: u64 = 4;
 
 /// A batch of one measurement's series.
@@ -49,6 +51,8 @@ pub(super) struct SelectorRead<'s> {
     threads: usize,
     /// A packet is passed on once it has this size.
     packet_bytes: usize,
+    /// Is held while a series is read in slices. Its windows may take much of the memory, so there is room for only one.
+    long_series: Mutex<()>,
 }
 
 impl<'s> SelectorRead<'s> {
@@ -69,6 +73,7 @@ impl<'s> SelectorRead<'s> {
             selection,
             reducer,
             threads,
+            long_series: Mutex::new(()),
             packet_bytes: MAX_PACKET_BYTES
                 .min((shared_bytes / threads).saturating_sub(series_bytes)),
         }
@@ -150,7 +155,10 @@ impl<'s> SelectorRead<'s> {
             let count = series.series_count() * source.metrics.len() as u64;
             count.saturating_mul(steps as u64)
         });
-        let cost = rows / ROWS_PER_COST_UNIT + values / STEPS_PER_COST_UNIT;
+        let visits = rows.saturating_mul(self.reducer.visits_per_sample());
+        let cost = rows / ROWS_PER_COST_UNIT
+            + visits / VISITS_PER_COST_UNIT
+            + values / STEPS_PER_COST_UNIT;
         let earlier_cost = self.storage.cost.fetch_add(cost, Ordering::Relaxed);
         context
             .scan_budget
@@ -175,22 +183,29 @@ impl<'s> SelectorRead<'s> {
         let context = self.storage.policy.context;
         let metrics = &task.source.metrics;
         let mut memory = Reservation::new(context);
-        // For each metric, what is left of the earlier slices of a long series.
-        let mut unfinished: Vec<Reduced> = Vec::new();
+        // For each metric, what is left of the series so far.
+        let mut all: Vec<Reduced> = Vec::new();
+        let mut turn = None;
 
         task.series.read(&task.batch, context, &mut |rows| {
-            let earlier_bytes: usize = unfinished.iter().map(Reduced::memory_bytes).sum();
-            memory.track(earlier_bytes + buffer.bytes_for(&rows))?;
-
-            let mut earlier = std::mem::take(&mut unfinished).into_iter();
-            for metric in metrics {
-                let mut reduced = earlier.next().unwrap_or_default();
+            if !rows.is_last && turn.is_none() {
+                turn = Some(self.long_series.lock());
+            }
+            let buffer_bytes = buffer.make_room(&rows);
+            all.resize_with(metrics.len(), Reduced::default);
+            for (reduced, metric) in all.iter_mut().zip(metrics) {
                 let samples = buffer.fill(&rows, metric, self.selection.keeps_markers);
-                self.reducer.add(&mut reduced, samples, rows.is_last)?;
+                self.reducer.add(reduced, samples, rows.is_last)?;
+            }
+            memory.track(buffer_bytes + all.iter().map(Reduced::memory_bytes).sum::<usize>())?;
+            if !rows.is_last {
+                return Ok(());
+            }
 
-                if !rows.is_last {
-                    unfinished.push(reduced);
-                } else if reduced.has_samples() {
+            // Emitting may wait for an earlier task, which may need its turn.
+            turn = None;
+            for (reduced, metric) in all.drain(..).zip(metrics) {
+                if reduced.has_samples() {
                     emit(ReadSeries {
                         labels: series_labels(&metric.name, rows.key),
                         reduced,

@@ -230,6 +230,22 @@ fn prefix_sums<const W: usize>(packed: &[u8], base: i64, mut value: i64, sums: &
     value
 }
 
+/// As [`prefix_sums`], for differences of `B` whole bytes.
+fn byte_prefix_sums<const B: usize>(
+    packed: &[u8],
+    base: i64,
+    mut value: i64,
+    sums: &mut [i64],
+) -> i64 {
+    for (sum, bytes) in sums.iter_mut().zip(packed.as_chunks::<B>().0) {
+        let mut word = [0; 8];
+        word[..B].copy_from_slice(bytes);
+        value = value.wrapping_add(base.wrapping_add(i64::from_le_bytes(word)));
+        *sum = value;
+    }
+    value
+}
+
 /// Appends `count` sums and returns the last. `packed` must contain enough bits.
 fn unpack(
     packed: &[u8],
@@ -251,6 +267,10 @@ fn unpack(
         6 => return prefix_sums::<6>(packed, base, value, sums),
         7 => return prefix_sums::<7>(packed, base, value, sums),
         8 => return prefix_sums::<8>(packed, base, value, sums),
+        16 => return byte_prefix_sums::<2>(packed, base, value, sums),
+        24 => return byte_prefix_sums::<3>(packed, base, value, sums),
+        32 => return byte_prefix_sums::<4>(packed, base, value, sums),
+        48 => return byte_prefix_sums::<6>(packed, base, value, sums),
         _ => {}
     }
     for (index, sum) in sums.iter_mut().enumerate() {
@@ -298,6 +318,7 @@ mod tests {
         ];
         prop_oneof![
             prop::collection::vec(any::<i64>(), 0..300),
+            (1..62_u32).prop_flat_map(|bits| prop::collection::vec(0..1_i64 << bits, 0..300)),
             prop::collection::vec(step, 0..2_000).prop_map(|steps| {
                 let mut value = 50_i64;
                 steps

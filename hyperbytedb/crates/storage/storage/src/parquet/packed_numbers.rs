@@ -64,16 +64,12 @@ impl PackedNumbers {
     }
 }
 
-fn narrow<T: Copy + Default>(min: i64, values: &[i64], cast: impl Fn(i64) -> T) -> Box<[T]> {
-    let mut offsets = vec![T::default(); values.len()];
-    let pairs = offsets.iter_mut().zip(values);
+fn narrow<T>(min: i64, values: &[i64], cast: impl Fn(i64) -> T) -> Box<[T]> {
+    let offset = move |value: &i64| cast(value.wrapping_sub(min));
+    let mut offsets = Vec::with_capacity(values.len());
     vectorized(
         #[inline(always)]
-        move || {
-            for (offset, value) in pairs {
-                *offset = cast(value.wrapping_sub(min));
-            }
-        },
+        || offsets.extend(values.iter().map(offset)),
     );
     offsets.into()
 }

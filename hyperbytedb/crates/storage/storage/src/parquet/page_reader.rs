@@ -10,6 +10,7 @@ use zstd::bulk::Decompressor;
 use super::delta;
 use super::levels::PresentRows;
 use super::rle;
+use crate::simd::vectorized;
 
 /// The reason why a page cannot be read.
 #[derive(Debug, thiserror::Error)]
@@ -348,13 +349,17 @@ fn byte_stream_split_values(
     if count > non_null_count || plain.len() < non_null_count.checked_mul(8)? {
         return None;
     }
-    let from = out.len();
-    out.resize(from + count, 0);
-    for (byte, stream) in plain.chunks_exact(non_null_count).take(8).enumerate() {
-        for (value, part) in out[from..].iter_mut().zip(stream) {
-            *value |= ((u64::from(*part)) << (8 * byte)) as i64;
-        }
-    }
+    let streams: [&[u8]; 8] = std::array::from_fn(|byte| &plain[byte * non_null_count..][..count]);
+    let value = |index: usize| {
+        let bytes = streams.iter().enumerate();
+        bytes.fold(0, |value, (byte, stream)| {
+            value | i64::from(stream[index]) << (8 * byte)
+        })
+    };
+    vectorized(
+        #[inline(always)]
+        || out.extend((0..count).map(value)),
+    );
     Some(())
 }
 

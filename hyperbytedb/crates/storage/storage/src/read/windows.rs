@@ -111,6 +111,10 @@ impl ReadView {
     /// The time ranges in which values in memory need a cast. Values in files are cast as they are read.
     fn cast_times(&self) -> Vec<TimeSpan> {
         let fields = &self.multi_type_fields;
+        if fields.is_empty() {
+            return Vec::new();
+        }
+
         let needs_cast = |run: &&SortedRun| {
             let mut columns = run.rows.columns.iter();
             columns.any(|column| fields.is_cast(column.id))

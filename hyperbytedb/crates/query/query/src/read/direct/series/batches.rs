@@ -37,7 +37,7 @@ const SLICE_GRAIN_NS: i64 = 1_000_000;
 pub struct SelectedSeries {
     view: ReadView,
     scan: Scan,
-    /// The memory of a row, which is usually less.
+    /// The memory of a row that has all fields.
     row_bytes: usize,
     /// The number of threads that share the memory.
     threads: usize,
@@ -91,7 +91,7 @@ impl<'a> SeriesRows<'a> {
 }
 
 impl DirectReader {
-    /// Selects series for `threads` threads to read. The `fields` must differ from each other. Returns `None` if no series
+    /// Selects series for `threads` threads to read. The `fields` must be few, and differ from each other. Returns `None` if no series
     /// can have a point.
     ///
     /// # Errors
@@ -126,7 +126,7 @@ impl DirectReader {
 
         Ok(Some(SelectedSeries {
             // The caller may copy each time and value once more.
-            row_bytes: 2 * (ROW_BYTES + 8 * view.typical_row_fields(fields.len())?),
+            row_bytes: 2 * (ROW_BYTES + 8 * fields.len()),
             threads: if view.has_evicted_files() { 1 } else { threads },
             rows: view.prorate_slice_rows(view.time),
             view,
