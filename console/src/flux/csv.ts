@@ -1,4 +1,5 @@
 /** Reads Flux results, which come as CSV with the annotations `#datatype`, `#group` and `#default`. */
+import { CsvSplitter } from '../server/csv'
 import type { Cell, Part, Series } from '../server/query'
 
 /** Each record begins with the name of its annotation, the name of its result and the number of its table. */
@@ -23,35 +24,8 @@ function cellOf(text: string, type: string): Cell {
   return Number.isSafeInteger(Number(text)) ? Number(text) : BigInt(text)
 }
 
-/** Splits CSV into records. An empty line is a record with one empty cell. */
-class RecordReader {
-  private state: 'unquoted' | 'in quotes' | 'after quote' = 'unquoted'
-  private text = ''
-  private record: string[] = []
-
-  get isComplete(): boolean {
-    return this.text === '' && this.record.length === 0
-  }
-
-  *push(piece: string): Generator<string[]> {
-    for (const [part] of piece.matchAll(/[^",\r\n]+|[",\r\n]/g)) {
-      if (part === '"') {
-        this.text += this.state === 'after quote' ? part : ''
-        this.state = this.state === 'in quotes' ? 'after quote' : 'in quotes'
-      } else if (this.state !== 'in quotes' && (part === ',' || part === '\n')) {
-        this.record.push(this.text)
-        this.state = 'unquoted'
-        this.text = ''
-        if (part === '\n') yield this.record.splice(0)
-      } else if (this.state === 'in quotes' || part !== '\r') {
-        this.text += part
-      }
-    }
-  }
-}
-
 export class FluxReader {
-  private readonly records = new RecordReader()
+  private readonly splitter = new CsvSplitter()
   private readonly annotations = new Map<string, string[]>()
   /** The columns of the current block, once its header has arrived. */
   private columns?: Column[]
@@ -62,14 +36,17 @@ export class FluxReader {
 
   /** False if the text so far lacks the empty line that ends a result. */
   get isComplete(): boolean {
-    return this.records.isComplete && this.annotations.size === 0 && !this.columns
+    return this.splitter.isComplete && this.annotations.size === 0 && !this.columns
   }
 
   /** Takes the next piece of the text, and returns the rows that it completes, in the shape of InfluxQL results. */
   push(piece: string): Part[] {
     const parts: Part[] = []
     let table: { number?: string; rows: Cell[][] } | undefined
-    for (const record of this.records.push(piece)) {
+    for (const part of CsvSplitter.parts(piece)) {
+      const record = this.splitter.push(part)?.map(({ text }) => text)
+      if (!record) continue
+
       if (record.length === 1) {
         this.annotations.clear()
         this.columns = undefined

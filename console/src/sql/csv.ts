@@ -2,6 +2,7 @@
  * Reads SQL results. They come as CSV, because it can be read row by row and keeps the order of the columns and every
  * digit. Strings are always quoted in it, and an empty cell without quotes is null.
  */
+import { CsvSplitter } from '../server/csv'
 import type { Cell } from '../server/query'
 
 const WORDS = new Map<string, Cell>([
@@ -27,30 +28,21 @@ function unquotedCell(text: string): Cell {
 }
 
 export class CsvReader {
-  private state: 'unquoted' | 'in quotes' | 'after quote' = 'unquoted'
-  private text = ''
-  private row: Cell[] = []
+  private readonly splitter = new CsvSplitter()
   /** Why the statement failed, if the text says so. */
   failure?: string
 
   /** Takes the next piece of the text, and returns the rows that it completes. */
   push(piece: string): Cell[][] {
     const rows: Cell[][] = []
-    for (const [part] of piece.matchAll(/[^",\n]+|[",\n]/g)) {
+    for (const part of CsvSplitter.parts(piece)) {
       if (this.failure !== undefined) {
         this.failure += part
-      } else if (this.state === 'unquoted' && !this.row.length && FAILURE.test(this.text)) {
-        this.failure = this.text + part
-      } else if (part === '"') {
-        if (this.state === 'after quote') this.text += part
-        this.state = this.state === 'in quotes' ? 'after quote' : 'in quotes'
-      } else if (this.state === 'in quotes' || (part !== ',' && part !== '\n')) {
-        this.text += part
+      } else if (FAILURE.test(this.splitter.unquotedStart)) {
+        this.failure = this.splitter.unquotedStart + part
       } else {
-        this.row.push(this.state === 'unquoted' ? unquotedCell(this.text) : this.text)
-        this.state = 'unquoted'
-        this.text = ''
-        if (part === '\n') rows.push(this.row.splice(0))
+        const record = this.splitter.push(part)
+        if (record) rows.push(record.map(({ text, isQuoted }) => (isQuoted ? text : unquotedCell(text))))
       }
     }
     return rows

@@ -1,5 +1,5 @@
 /** Days, weeks and months in a zone of the time zone database. A day has 23 to 25 hours. */
-import { DAY_MS } from './zone'
+import { candidateTimes, DAY_MS } from './zone'
 
 /** How time is divided. Lengths and offsets count on the zone's clocks. */
 export interface Division {
@@ -40,7 +40,7 @@ export function clockAt(time: number, timeZone: string): number {
 
 /** The first time at which the zone's clocks have reached `clock`. Some zones skip or repeat midnight. */
 export function timeAt(clock: number, timeZone: string): number {
-  const candidates = [clock - DAY_MS, clock + DAY_MS].map((near) => clock - (clockAt(near, timeZone) - near))
+  const candidates = candidateTimes(clock, (time) => clockAt(time, timeZone))
   return Math.min(...candidates.filter((time) => clockAt(time, timeZone) >= clock))
 }
 

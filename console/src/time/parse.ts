@@ -1,6 +1,6 @@
 /** Reads the two ends of a typed time range. */
 import { type Range, TIME_LIMIT_MS, UNIT_SECONDS } from '../influxql/range'
-import { DAY_MS, MINUTE_MS, offsetMinutes, offsetText, wallClock, type Zone, zoneName } from './zone'
+import { candidateTimes, MINUTE_MS, offsetMinutes, offsetText, wallClock, type Zone, zoneName } from './zone'
 
 const RELATIVE = /^now(?:\(\))?(?:\s*([+-])\s*(\d+)([smhdw]))?$/
 const ABSOLUTE =
@@ -15,10 +15,8 @@ function parseOffset(text: string): number {
 
 /** The times at which the zone's clocks show `clock`, earliest first. Near a clock change there are none or two. */
 function timesAtClock(clock: number, zone: Zone): number[] {
-  const offsets = new Set([clock - DAY_MS, clock + DAY_MS].map((time) => offsetMinutes(time, zone)))
-  return [...offsets]
-    .map((offset) => clock - offset * MINUTE_MS)
-    .filter((time) => time + offsetMinutes(time, zone) * MINUTE_MS === clock)
+  const clockAt = (time: number): number => time + offsetMinutes(time, zone) * MINUTE_MS
+  return candidateTimes(clock, clockAt).filter((time) => clockAt(time) === clock)
 }
 
 function parseAbsolute(text: string, zone: Zone): number {

@@ -30,6 +30,15 @@ export function wallClock(time: number, zone: Zone): string {
   return shifted.toISOString().slice(0, -1).replace('T', ' ')
 }
 
+/**
+ * The times that `clock` stands for with the offsets of the day before and the day after, earliest first. The two differ
+ * only near a clock change. `clockAt` says what the zone's clocks show at a time.
+ */
+export function candidateTimes(clock: number, clockAt: (time: number) => number): number[] {
+  const offsets = new Set([clock - DAY_MS, clock + DAY_MS].map((near) => clockAt(near) - near))
+  return [...offsets].map((offset) => clock - offset).sort((a, b) => a - b)
+}
+
 /** The offset as RFC 3339 writes it: `Z` or `+05:30`. */
 export function offsetText(minutes: number): string {
   if (minutes === 0) return 'Z'
