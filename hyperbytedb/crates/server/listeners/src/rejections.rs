@@ -3,29 +3,33 @@
 use listener_formats::SenderRows;
 use storage::{DropCause, RejectedRows};
 
-/// The causes that concern some parts of a batch, each with the number of their rows that it has rejected. `tables` has
-/// one entry for each table of the batch.
-pub fn causes_of_parts(
-    causes: &[DropCause],
-    tables: &[RejectedRows],
-    parts: &[&SenderRows],
-) -> Vec<DropCause> {
+/// The causes that concern some parts of a batch, each with the number of their rows that it has rejected.
+pub fn causes_of_parts(causes: &[DropCause], parts: &[&SenderRows]) -> Vec<DropCause> {
     causes
         .iter()
         .filter_map(|cause| {
-            let mut rejections = parts
+            // The schema has changed during the write, so it is not known whose rows these were.
+            if cause.rows.len() < cause.points {
+                return Some(cause.clone());
+            }
+
+            let mut conflicts = parts
                 .iter()
-                .flat_map(|part| tables[part.table].range(part.rows.clone()))
-                .map(|(_, rejection)| rejection)
-                .filter(|rejection| rejection.kind == cause.kind)
+                .flat_map(|part| {
+                    cause
+                        .rows
+                        .range((part.table, part.rows.start)..(part.table, part.rows.end))
+                })
+                .map(|(_, conflict)| conflict)
                 .peekable();
-            let conflict = rejections.peek()?.conflict.as_deref().cloned();
+            let conflict = conflicts.peek()?.as_deref().cloned();
 
             Some(DropCause {
                 kind: cause.kind,
                 reason: cause.reason.clone(),
-                points: rejections.count(),
+                points: conflicts.count(),
                 conflict,
+                rows: RejectedRows::new(),
             })
         })
         .collect()

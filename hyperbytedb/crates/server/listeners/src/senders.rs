@@ -12,7 +12,7 @@ use services::clients::{
 };
 use services::monitor::{ListenerProtocol, ListenerStatistics};
 use services::write::WriteError;
-use storage::{DropCause, Engine, RejectedRows};
+use storage::{DropCause, Engine};
 
 use crate::rejections::causes_of_parts;
 use crate::{Destination, ListenerSettings};
@@ -119,29 +119,10 @@ impl Senders {
             }
         };
 
-        let needs_division = by_sender.len() > 1 && !causes.is_empty();
-        let rejected_rows = needs_division
-            .then(|| self.rejected_rows(batch, causes))
-            .flatten();
         for (address, parts) in by_sender {
-            let own_causes = rejected_rows
-                .as_ref()
-                .map(|tables| causes_of_parts(causes, tables, &parts));
-            self.record(
-                address,
-                &self.receipt(batch, &parts, own_causes.as_deref().unwrap_or(causes)),
-            );
+            let own_causes = causes_of_parts(causes, &parts);
+            self.record(address, &self.receipt(batch, &parts, &own_causes));
         }
-    }
-
-    /// Returns `None` if the policy has just been dropped.
-    fn rejected_rows(&self, batch: &Batch, causes: &[DropCause]) -> Option<Vec<RejectedRows>> {
-        let Destination {
-            database, policy, ..
-        } = &self.destination;
-        self.engine
-            .rejected_rows(database, policy.as_deref(), batch, causes)
-            .ok()
     }
 
     /// The receipt for one sender's parts of a batch that was written.

@@ -160,7 +160,9 @@ impl BatchWriter {
         let Destination {
             database, policy, ..
         } = self.destination.clone();
-        let destination = WriteDestination::new(database, policy, OldNamePolicy::Forward);
+        let mut destination = WriteDestination::new(database, policy, OldNamePolicy::Forward);
+        destination.options.lists_rejected_rows = true;
+
         let write = &self.backend.write;
         write.store(Identity::Server, destination, batch).await
     }

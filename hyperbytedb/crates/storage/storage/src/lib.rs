@@ -165,6 +165,6 @@ pub use table::columns::FieldSelection;
 pub use table::schema::Schema;
 pub use wal::{WalGap, WalPosition, WalWatermark, Watermark, WriteOrigin};
 pub use write::group_commit::WriteReport;
-pub use write::rejected_rows::{RejectedRows, RowRejection};
+pub use write::rejected_rows::RejectedRows;
 pub use write::target::{FloatFields, MigratedWrite, OldNamePolicy, ReservedWrite};
 pub use write::validate::{DropCause, RejectedPoints, RejectionKind, TypeConflict};

@@ -15,9 +15,9 @@ use crate::wal::WriteOrigin;
 use crate::write::admit::{Admission, admit};
 use crate::write::backpressure::{Waiter, check_disks, wait_for_capacity};
 use crate::write::group_commit::{CommitRequest, PendingEntry, WriteReport};
-use crate::write::rejected_rows::{RejectedRows, find_rejected_rows};
+use crate::write::rejected_rows::RowNumbers;
 use crate::write::target::{FloatFields, MigratedWrite, OldNamePolicy, ReservedWrite, WriteTarget};
-use crate::write::validate::{DropCause, RejectedPoints};
+use crate::write::validate::RejectedPoints;
 
 /// A request to write points.
 #[derive(Debug, Clone)]
@@ -60,6 +60,8 @@ pub struct WriteOptions {
     pub force_sync: bool,
     /// Leaves the points out of [`Engine::take_writes`], because the scheduler knows what its jobs write.
     pub is_job_result: bool,
+    /// Fills [`DropCause::rows`](crate::DropCause::rows) in the report.
+    pub lists_rejected_rows: bool,
 }
 
 impl Engine {
@@ -154,34 +156,16 @@ impl Engine {
             target.policy.past_limit_ns = 0;
             target.policy.future_limit_ns = 0;
         }
-        let rejected = match origin {
-            // A migration's names are used as given, without forwarding.
-            WriteOrigin::Imported => RejectedPoints::default(),
-            _ if options.migrated.is_some() => RejectedPoints::default(),
-            _ => target.resolve_old_names(&mut batch, options.old_names),
-        };
+
+        let mut rejected = RejectedPoints::default();
+        if options.lists_rejected_rows {
+            rejected.numbers = RowNumbers::new(&batch);
+        }
+        // A migration's names are used as given, without forwarding.
+        if origin != WriteOrigin::Imported && options.migrated.is_none() {
+            target.resolve_old_names(&mut batch, options.old_names, &mut rejected);
+        }
         admit(&self.state, &target, batch, rejected, origin, return_stored)
-    }
-
-    /// For each table of a batch that has just been written, the rows that the write's `causes` have rejected.
-    ///
-    /// # Errors
-    /// When the database or policy does not exist.
-    pub fn rejected_rows(
-        &self,
-        database: &str,
-        policy: Option<&str>,
-        batch: &Batch,
-        causes: &[DropCause],
-    ) -> Result<Vec<RejectedRows>> {
-        let state = &self.state;
-        let target = WriteTarget::for_request(state, database, policy, WriteOrigin::Local, None)?;
-
-        Ok(batch
-            .tables
-            .iter()
-            .map(|table| find_rejected_rows(state, &target, table, causes))
-            .collect())
     }
 
     /// Appends entries and makes them visible, all or none.

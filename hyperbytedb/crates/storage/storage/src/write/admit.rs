@@ -99,9 +99,10 @@ pub(crate) fn admit(
         limits::reject_long_strings(state.config.string_bytes_max, &mut batch, &mut rejected);
         limits::reject_excess_tables(state, target, &mut batch, &mut rejected);
         limits::reject_excess_series(state, target, &mut batch, &mut rejected);
-        register_empty_series(state, target, &mut batch)?;
+        register_empty_series(state, target, &mut batch, &mut rejected)?;
         claims = resolve_type_conflicts(state, target, &mut batch, &mut rejected)?;
     }
+    rejected.numbers.finish();
 
     if batch.tables.iter().all(|table| table.times.is_empty()) {
         return Ok(Admission::Rejected(rejected));
@@ -264,15 +265,19 @@ fn register_empty_series(
     state: &EngineState,
     target: &WriteTarget,
     batch: &mut Batch,
+    rejected: &mut RejectedPoints,
 ) -> Result<()> {
     let is_empty = |part: &points::Table| part.times.is_empty();
     if !batch.tables.iter().any(is_empty) {
         return Ok(());
     }
-    let (empty, tables) = std::mem::take(&mut batch.tables)
-        .into_iter()
-        .partition(is_empty);
-    batch.tables = tables;
+    let empty = batch
+        .tables
+        .iter()
+        .filter(|part| is_empty(part))
+        .cloned()
+        .collect();
+    rejected.retain_tables(batch, |_, _, part| !is_empty(part));
     if state.replication.source.is_some() {
         return Ok(());
     }
@@ -290,8 +295,13 @@ fn resolve_type_conflicts(
 ) -> Result<Vec<TypeClaim>> {
     let mut claims = Vec::new();
     let mut tables = std::mem::take(&mut batch.tables);
-    tables.sort_by(|a, b| a.measurement.cmp(&b.measurement));
+    rejected.numbers.sort_tables(&mut tables);
+
+    let mut next_position = 0;
     for part in tables.chunk_by_mut(|a, b| a.measurement == b.measurement) {
+        let position = next_position;
+        next_position += part.len();
+
         let table = target.table_or_empty(&state.schema.read(), &part[0].measurement);
         let rules = TypeRules {
             shard_duration_ns: target.policy.shard_duration_ns,
@@ -308,7 +318,14 @@ fn resolve_type_conflicts(
 
         let inner = read_with_exact_spans(state, &table, &groups)?;
         let table_claims = state.type_claims.of_table(&table.stored_name);
-        claims.extend(drop_conflicts(&inner, table_claims, rules, part, rejected));
+        claims.extend(drop_conflicts(
+            &inner,
+            table_claims,
+            rules,
+            position,
+            part,
+            rejected,
+        ));
     }
     tables.retain(|table| !table.times.is_empty());
     batch.tables = tables;

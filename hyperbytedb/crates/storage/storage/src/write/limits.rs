@@ -16,7 +16,7 @@ use crate::table::schema::Schema;
 use crate::table::series_bounds::SeriesBounds;
 use crate::table::{Table, TableInner};
 use crate::write::target::WriteTarget;
-use crate::write::validate::{RejectedPoints, RejectionKind, remove_unused_series, retain_rows};
+use crate::write::validate::{RejectedPoints, RejectionKind, remove_unused_series};
 
 /// The limits; 0 = no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +51,7 @@ pub(crate) fn reject_excess_tables(
     let schema = state.schema.read();
     // Counting visits every table of the database, so it waits for the first new measurement.
     let mut table_count = None;
-    batch.tables.retain(|part| {
+    rejected.retain_tables(batch, |rejected, position, part| {
         if target.table(&schema, &part.measurement).is_some() {
             return true;
         }
@@ -70,6 +70,7 @@ pub(crate) fn reject_excess_tables(
                 },
                 part.times.len(),
             );
+rejected.numbers.reject_rows(position, 0..part.rows(), RejectionKind::MeasurementLimit);
         }
         fits
     });
@@ -80,7 +81,7 @@ pub(crate) fn reject_long_strings(limit: usize, batch: &mut Batch, rejected: &mu
     if limit == 0 {
         return;
     }
-    for part in &mut batch.tables {
+    for (position, part) in batch.tables.iter_mut().enumerate() {
         // Empty unless the strings of a field are long enough in total.
         let mut keep = Vec::new();
         for field in &part.fields {
@@ -95,6 +96,9 @@ pub(crate) fn reject_long_strings(limit: usize, batch: &mut Batch, rejected: &mu
                 let length = (ends[1] - ends[0]) as usize;
                 if length > limit && keep[row] {
                     keep[row] = false;
+                    rejected
+                        .numbers
+                        .reject_row(position, row, RejectionKind::StringTooLong, None);
                     rejected.add(
                         RejectionKind::StringTooLong,
                         || {
@@ -109,7 +113,7 @@ pub(crate) fn reject_long_strings(limit: usize, batch: &mut Batch, rejected: &mu
             }
         }
         if keep.contains(&false) {
-            retain_rows(part, &keep);
+            rejected.numbers.retain_rows(position, part, &keep);
             remove_unused_series(part);
         }
     }
@@ -171,7 +175,7 @@ fn enforce_cardinality_limits<'a>(
         values: BTreeMap::new(),
     };
 
-    for part in &mut batch.tables {
+    for (position, part) in batch.tables.iter_mut().enumerate() {
         let table = find_table(&part.measurement);
         let existing_count = table.map_or(0, |table| table.read().series.len());
         let within_tag_limit =
@@ -198,24 +202,11 @@ fn enforce_cardinality_limits<'a>(
         }
 
         if rejections.iter().any(Option::is_some) {
-            remove_rejected_series(part, &rejections, rejected);
+            remove_rejected_series(position, part, &rejections, rejected);
         }
     }
 
-    batch.tables.retain(|part| !part.series.is_empty());
-}
-
-/// Returns true if a series has a new value of a tag that has reached its limit.
-pub(super) fn exceeds_tag_value_limit(
-    state: &EngineState,
-    inner: &TableInner,
-    tags: &TagSet,
-) -> bool {
-    tags.0.iter().any(|(tag, value)| {
-        inner.series.tag_index().values(tag).is_some_and(|values| {
-            values.len() >= state.config.tag_values_max && values.get(value).is_none()
-        })
-    })
+    rejected.retain_tables(batch, |_, _, part| !part.series.is_empty());
 }
 
 /// The reason why a new series is rejected.
@@ -343,20 +334,22 @@ impl BatchAdditions {
 
 /// Removes rejected series and their points.
 fn remove_rejected_series(
+    position: usize,
     part: &mut PointTable,
     rejections: &[Option<ExceededLimit>],
     rejected: &mut RejectedPoints,
 ) {
     let mut keep = Vec::with_capacity(part.series_indexes.len());
-    for series in &part.series_indexes {
+    for (row, series) in part.series_indexes.iter().enumerate() {
         let rejection = &rejections[*series as usize];
         if let Some(limit) = rejection {
             rejected.add(limit.kind, || limit.reason.clone(), 1);
+            rejected.numbers.reject_row(position, row, limit.kind, None);
         }
         keep.push(rejection.is_none());
     }
 
-    retain_rows(part, &keep);
+    rejected.numbers.retain_rows(position, part, &keep);
     remove_unused_series(part);
 }
 

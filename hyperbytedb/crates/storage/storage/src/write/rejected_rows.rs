@@ -1,198 +1,155 @@
-//! Finds the rows of a written batch that were rejected.
-//!
-//! A write reports only a count and the first reason for each rule. Afterwards, the table has the series and the types of
-//! all accepted rows, so the same rules reject just the others.
+//! Keeps the numbers that rows had in a batch, while the rules remove rows and tables from it. A caller that has gathered the
+//! batch from several senders can then tell whose rows were rejected.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use points::{Table as PointTable, TagSet, TimeSpan, Values};
+use points::{Batch, Table as PointTable};
 
-use crate::catalog::database::shard_group;
-use crate::series::encode_key;
-use crate::state::EngineState;
-use crate::table::TableInner;
-use crate::write::limits::exceeds_tag_value_limit;
-use crate::write::target::WriteTarget;
-use crate::write::type_conflicts::{TypeRules, accepted_types, ambiguous_fields};
-use crate::write::validate::{DropCause, RejectionKind, TypeConflict, values_type};
+use crate::write::validate::{RejectionKind, TypeConflict, retain_rows};
 
-/// The rule that has rejected a row.
-#[derive(Debug, Clone)]
-pub struct RowRejection {
-    pub kind: RejectionKind,
-    /// Shared, because names may be long, and a whole batch may have the same conflict.
-    pub conflict: Option<Arc<TypeConflict>>,
+/// Rejected rows, by the indexes of their table and of the row in the batch as it was sent. A conflict is shared, because
+/// names may be long, and a whole batch may have the same one.
+pub type RejectedRows = BTreeMap<(usize, usize), Option<Arc<TypeConflict>>>;
+
+/// The default keeps no numbers, and costs nothing. A `position` is the present index of a table in the batch.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub(crate) struct RowNumbers(Option<Box<KeptNumbers>>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct KeptNumbers {
+    /// For each row of each table that is left, its key in [`RejectedRows`].
+    remaining: Vec<Vec<(usize, usize)>>,
+    rejected: BTreeMap<RejectionKind, RejectedRows>,
 }
 
-/// The rejected rows of a table, by their indexes.
-pub type RejectedRows = BTreeMap<usize, RowRejection>;
-
-/// Looks only for the rules in `causes`. A row that breaks several gets one of them.
-pub(crate) fn find_rejected_rows(
-    state: &EngineState,
-    target: &WriteTarget,
-    points: &PointTable,
-    causes: &[DropCause],
-) -> RejectedRows {
-    let measurement = target.receiving_measurement(&points.measurement);
-    let schema = state.schema.read();
-    let has_table = target.table(&schema, measurement).is_some();
-    let table = target.table_or_empty(&schema, measurement);
-    drop(schema);
-
-    let mut search = RowSearch {
-        state,
-        target,
-        points,
-        causes,
-        rows: RejectedRows::new(),
-    };
-    search.check_times();
-    search.check_strings();
-    for row in points.rows_with_invalid_code() {
-        search.add(row, RejectionKind::InvalidSpecialCode, None);
-    }
-
-    let inner = table.read();
-    search.check_types(&inner, measurement);
-    search.check_series(&inner, has_table);
-    search.rows
-}
-
-struct RowSearch<'a> {
-    state: &'a EngineState,
-    target: &'a WriteTarget,
-    points: &'a PointTable,
-    causes: &'a [DropCause],
-    rows: RejectedRows,
-}
-
-impl RowSearch<'_> {
-    fn has_cause(&self, kind: RejectionKind) -> bool {
-        self.causes.iter().any(|cause| cause.kind == kind)
-    }
-
-    fn add(&mut self, row: usize, kind: RejectionKind, conflict: Option<Arc<TypeConflict>>) {
-        if self.has_cause(kind) {
-            self.rows
-                .entry(row)
-                .or_insert(RowRejection { kind, conflict });
-        }
-    }
-
-    fn check_times(&mut self) {
-        let cutoff_ns = self.target.policy.cutoff(self.target.now_ns);
-        let window = self.target.policy.write_window(self.target.now_ns);
-
-        for (row, &time) in self.points.times.iter().enumerate() {
-            if time < cutoff_ns {
-                self.add(row, RejectionKind::Expired, None);
-            }
-            if !window.contains(time) {
-                self.add(row, RejectionKind::OutsideWriteWindow, None);
-            }
-        }
-    }
-
-    fn check_strings(&mut self) {
-        if !self.has_cause(RejectionKind::StringTooLong) {
-            return;
-        }
-
-        for column in &self.points.fields {
-            let Values::String(strings) = &column.values else {
-                continue;
-            };
-            for (row, ends) in strings.offsets.windows(2).enumerate() {
-                if (ends[1] - ends[0]) as usize > self.state.config.string_bytes_max {
-                    self.add(row, RejectionKind::StringTooLong, None);
-                }
-            }
-        }
-    }
-
-    fn check_types(&mut self, inner: &TableInner, measurement: &str) {
-        if !self.has_cause(RejectionKind::TypeConflict) {
-            return;
-        }
-
-        let points = self.points;
-        let rules = TypeRules {
-            shard_duration_ns: self.target.policy.shard_duration_ns,
-            widen_integers: self.target.widen_integers,
-            own_totals: None,
-            expected_floats: None,
-        };
-        let ambiguous = ambiguous_fields(inner, rules, std::slice::from_ref(points));
-        let columns = points
-            .fields
+impl RowNumbers {
+    pub fn new(batch: &Batch) -> Self {
+        let remaining = batch
+            .tables
             .iter()
-            .filter(|column| ambiguous.contains(&column.name));
-
-        for column in columns {
-            let mut groups: BTreeMap<TimeSpan, _> = BTreeMap::new();
-            let mut conflicts = BTreeMap::new();
-
-            for row in (0..points.rows()).filter(|row| column.is_present(*row)) {
-                let group = shard_group(points.times[row], rules.shard_duration_ns);
-                let types = groups
-                    .entry(group)
-                    .or_insert_with(|| accepted_types(inner, &column.name, group));
-                let Err(existing) = rules.stored_type(&column.values, row, types, false) else {
-                    continue;
-                };
-
-                let conflict = conflicts.entry(existing).or_insert_with(|| {
-                    Arc::new(TypeConflict {
-                        measurement: measurement.to_string(),
-                        field: column.name.clone(),
-                        incoming: values_type(&column.values),
-                        existing,
-                    })
-                });
-                self.add(row, RejectionKind::TypeConflict, Some(Arc::clone(conflict)));
-            }
-        }
-    }
-
-    fn check_series(&mut self, inner: &TableInner, has_table: bool) {
-        let points = self.points;
-        let limits: Vec<Option<RejectionKind>> = points
-            .series
-            .iter()
-            .map(|tags| self.exceeded_limit(inner, has_table, tags))
+            .enumerate()
+            .map(|(index, table)| (0..table.rows()).map(|row| (index, row)).collect())
             .collect();
+        Self(Some(Box::new(KeptNumbers {
+            remaining,
+            rejected: BTreeMap::new(),
+        })))
+    }
 
-        for (row, series) in points.series_indexes.iter().enumerate() {
-            if let Some(limit) = limits[*series as usize] {
-                self.add(row, limit, None);
-            }
+    /// `None` unless numbers are being kept.
+    fn active(&mut self) -> Option<&mut KeptNumbers> {
+        self.0
+            .as_deref_mut()
+            .filter(|kept| !kept.remaining.is_empty())
+    }
+
+    pub fn rejected_by(&self, kind: RejectionKind) -> RejectedRows {
+        self.0
+            .as_ref()
+            .and_then(|kept| kept.rejected.get(&kind))
+            .cloned()
+            .unwrap_or_default()
+    }
+
+    /// Records why a row is about to be removed.
+    pub fn reject_row(
+        &mut self,
+        position: usize,
+        row: usize,
+        kind: RejectionKind,
+        conflict: Option<&Arc<TypeConflict>>,
+    ) {
+        if let Some(kept) = self.active() {
+            let rows = kept.rejected.entry(kind).or_default();
+            rows.insert(kept.remaining[position][row], conflict.cloned());
         }
     }
 
-    /// The limit that has kept a series out of its table.
-    fn exceeded_limit(
-        &self,
-        inner: &TableInner,
-        has_table: bool,
-        tags: &TagSet,
-    ) -> Option<RejectionKind> {
-        if !has_table && self.has_cause(RejectionKind::MeasurementLimit) {
-            return Some(RejectionKind::MeasurementLimit);
+    /// Calls [`Self::reject_row`] for rows without a conflict.
+    pub fn reject_rows(
+        &mut self,
+        position: usize,
+        rows: impl Iterator<Item = usize>,
+        kind: RejectionKind,
+    ) {
+        for row in rows {
+            self.reject_row(position, row, kind, None);
+        }
+    }
+
+    /// Calls [`retain_rows`], and removes the same numbers.
+    pub fn retain_rows(&mut self, position: usize, table: &mut PointTable, keep: &[bool]) {
+        retain_rows(table, keep);
+        if let Some(kept) = self.active() {
+            let mut keep = keep.iter();
+            kept.remaining[position].retain(|_| keep.next() == Some(&true));
+        }
+    }
+
+    pub fn remove_table(&mut self, position: usize) {
+        if let Some(kept) = self.active() {
+            kept.remaining.remove(position);
+        }
+    }
+
+    /// Sorts the tables by their measurements, together with their numbers.
+    pub fn sort_tables(&mut self, tables: &mut [PointTable]) {
+        if let Some(kept) = self.active() {
+            let mut numbered: Vec<_> = tables.iter().zip(kept.remaining.drain(..)).collect();
+            numbered.sort_by_key(|(table, _)| &table.measurement);
+            kept.remaining = numbered.into_iter().map(|(_, numbers)| numbers).collect();
         }
 
-        let has_series_limit = self.has_cause(RejectionKind::SeriesLimit);
-        let has_tag_limit = self.has_cause(RejectionKind::TagValueLimit);
-        if !(has_series_limit || has_tag_limit) || inner.series.find(&encode_key(tags)).is_some() {
-            return None;
-        }
+        tables.sort_by(|a, b| a.measurement.cmp(&b.measurement));
+    }
 
-        if !has_series_limit || (has_tag_limit && exceeds_tag_value_limit(self.state, inner, tags))
-        {
-            Some(RejectionKind::TagValueLimit)
-        } else {
-            Some(RejectionKind::SeriesLimit)
+    /// Stops keeping numbers. A write that is admitted again, after a change of the schema, has other ones.
+    pub fn finish(&mut self) {
+        if let Some(kept) = self.active() {
+            kept.remaining = Vec::new();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use points::line_protocol::{DecodeOptions, decode};
+
+    use super::*;
+    use crate::write::validate::{RejectedPoints, drop_expired, drop_invalid_special_codes};
+
+    #[test]
+    fn rejected_row_keeps_its_number_when_earlier_rules_remove_and_sort_rows_and_tables() {
+        let lines = "old v=1 1\nz v=1 1\nz v=1 5\nz __special__=9i 5\na __special__=9i 5";
+        let mut batch = decode(lines.as_bytes(), &DecodeOptions::default()).batch;
+        let index = |name| {
+            batch
+                .tables
+                .iter()
+                .position(|table| table.measurement == name)
+                .unwrap()
+        };
+        let [old, z, a] = ["old", "z", "a"].map(index);
+        let mut rejected = RejectedPoints::default();
+        rejected.numbers = RowNumbers::new(&batch);
+
+        drop_expired(&mut batch, 2, &mut rejected);
+        rejected.numbers.sort_tables(&mut batch.tables);
+        drop_invalid_special_codes(&mut batch, &mut rejected);
+
+        let rows: Vec<_> = rejected
+            .causes()
+            .into_iter()
+            .map(|cause| (cause.kind, cause.rows))
+            .collect();
+        let listed = |rows: [(usize, usize); 2]| RejectedRows::from(rows.map(|row| (row, None)));
+        assert_eq!(
+            rows,
+            [
+                (RejectionKind::InvalidSpecialCode, listed([(z, 2), (a, 0)])),
+                (RejectionKind::Expired, listed([(old, 0), (z, 0)])),
+            ]
+        );
     }
 }

@@ -129,17 +129,14 @@ impl WriteTarget {
         Ok(())
     }
 
-    /// The measurement that gets the points with this name, if old names are forwarded.
-    pub fn receiving_measurement<'a>(&'a self, name: &'a str) -> &'a str {
-        self.measurements
-            .forwarded(name, self.now_ns)
-            .unwrap_or(name)
-    }
-
     /// Forwards or rejects the points of measurements with old names.
-    pub fn resolve_old_names(&self, batch: &mut Batch, old_names: OldNamePolicy) -> RejectedPoints {
-        let mut rejected = RejectedPoints::default();
-        batch.tables.retain_mut(|part| {
+    pub fn resolve_old_names(
+        &self,
+        batch: &mut Batch,
+        old_names: OldNamePolicy,
+        rejected: &mut RejectedPoints,
+    ) {
+        rejected.retain_tables(batch, |rejected, position, part| {
             let Some(new_name) = self.measurements.forwarded(&part.measurement, self.now_ns) else {
                 return true;
             };
@@ -155,9 +152,9 @@ impl WriteTarget {
                 )
             };
             rejected.add(RejectionKind::OldName, reason, part.times.len());
+rejected.numbers.reject_rows(position, 0..part.rows(), RejectionKind::OldName);
             false
         });
-        rejected
     }
 
     /// The target of an entry. Translates the stored names in its batch back to the current names.

@@ -10,6 +10,7 @@
 //! partition of the cluster, an import or a longer shard duration. `table::read_types` says how such a group is read.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use points::{
     FieldColumn, FieldNumber, FieldType, Table as PointTable, TimeSpan, Values, adopted_type,
@@ -19,7 +20,7 @@ use crate::catalog::database::shard_group;
 use crate::state::{ClaimedTypes, TableClaims, TypeClaim};
 use crate::table::TableInner;
 use crate::write::to_integers::to_integers;
-use crate::write::validate::{RejectedPoints, TypeConflict, retain_rows, values_type};
+use crate::write::validate::{RejectedPoints, RejectionKind, TypeConflict, values_type};
 use crate::write::widen::widen;
 
 /// The rules for values whose type differs from the existing type of their field.
@@ -40,11 +41,12 @@ fn is_widening(incoming: FieldType, existing: FieldType) -> bool {
 }
 
 /// Drops the points that the rule refuses. Returns the claim on the types that the others are the first to have in their
-/// shard groups.
+/// shard groups. `first_position` is that of the first of the `tables` in their batch.
 pub(super) fn drop_conflicts<'a>(
     inner: &'a TableInner,
     claims: TableClaims<'a>,
     rules: TypeRules<'a>,
+    first_position: usize,
     tables: &mut [PointTable],
     rejected: &mut RejectedPoints,
 ) -> Option<TypeClaim> {
@@ -65,8 +67,8 @@ pub(super) fn drop_conflicts<'a>(
         rules,
         fields,
     };
-    for table in tables {
-        check.check_table(table, rejected);
+    for (position, table) in (first_position..).zip(tables) {
+        check.check_table(position, table, rejected);
     }
     check.into_claim()
 }
@@ -108,7 +110,7 @@ pub(super) fn groups_in_doubt(
 }
 
 /// The fields that have, or would get, more than one type overall.
-pub(super) fn ambiguous_fields(
+fn ambiguous_fields(
     inner: &TableInner,
     rules: TypeRules<'_>,
     tables: &[PointTable],
@@ -129,7 +131,7 @@ pub(super) fn ambiguous_fields(
 }
 
 /// The declared type of a field, or else the types of its values in a shard group, sorted.
-pub(super) fn accepted_types(inner: &TableInner, field: &str, group: TimeSpan) -> Vec<FieldType> {
+fn accepted_types(inner: &TableInner, field: &str, group: TimeSpan) -> Vec<FieldType> {
     match inner.declared_type(field) {
         Some(declared) => vec![declared],
         None => inner.stored_types(field, group),
@@ -201,6 +203,7 @@ struct AcceptedValue {
 }
 
 /// A value that the rule refuses.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Conflict {
     /// The index in [`TypeCheck::fields`].
     field: usize,
@@ -220,7 +223,7 @@ impl TypeRules<'_> {
 
     /// The type in which the value in `row` is stored beside values of the `existing` types, which are sorted. The error is the
     /// type with which it conflicts.
-    pub(super) fn stored_type(
+    fn stored_type(
         self,
         values: &Values,
         row: usize,
@@ -260,11 +263,17 @@ fn first_total_type(values: &Values, row: usize, nearest: Option<FieldType>) -> 
 
 impl TypeCheck<'_> {
     /// Removes the rows that have a conflict, and converts the numbers of the others where that is due.
-    fn check_table(&mut self, table: &mut PointTable, rejected: &mut RejectedPoints) {
+    fn check_table(
+        &mut self,
+        position: usize,
+        table: &mut PointTable,
+        rejected: &mut RejectedPoints,
+    ) {
         let columns = self.checked_columns(table);
         let mut keep = vec![true; table.times.len()];
         let mut converted_rows: BTreeMap<(usize, FieldType), Vec<usize>> = BTreeMap::new();
         let mut accepted = Vec::new();
+        let mut described = BTreeMap::new();
 
         for (row, time) in table.times.iter().enumerate() {
             let group = shard_group(*time, self.rules.shard_duration_ns);
@@ -281,7 +290,17 @@ impl TypeCheck<'_> {
                 keep[row] = false;
                 self.inner.early_purges.record_refused_type();
                 self.take_back(&accepted, group);
-                rejected.add_type_conflict(|| self.describe(&conflict, &table.measurement));
+
+                let conflict = described.entry(conflict).or_insert_with_key(|conflict| {
+                    Arc::new(self.describe(conflict, &table.measurement))
+                });
+                rejected.add_type_conflict(conflict);
+                rejected.numbers.reject_row(
+                    position,
+                    row,
+                    RejectionKind::TypeConflict,
+                    Some(conflict),
+                );
                 continue;
             }
             for value in &accepted {
@@ -300,7 +319,7 @@ impl TypeCheck<'_> {
                 to_integers(table, name, target, &rows);
             }
         }
-        retain_rows(table, &keep);
+        rejected.numbers.retain_rows(position, table, &keep);
     }
 
     /// The columns that belong to `fields`, each with its index there, in that order.

@@ -7,11 +7,12 @@ use points::special::SPECIAL_FIELD;
 use points::{Batch, FieldType, Strings, Table as PointTable, TimeSpan, Values};
 
 use crate::catalog::database::Policy;
+use crate::write::rejected_rows::{RejectedRows, RowNumbers};
 
 const EXPIRED_REASON: &str = "points beyond retention policy";
 
 /// The rule by which a point is rejected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RejectionKind {
     Expired,
     OutsideWriteWindow,
@@ -33,6 +34,9 @@ pub struct DropCause {
     pub points: usize,
     /// The facts behind `reason`, for [`RejectionKind::TypeConflict`].
     pub conflict: Option<TypeConflict>,
+    /// Empty unless the write has set [`lists_rejected_rows`](crate::WriteOptions::lists_rejected_rows). It also lacks the
+    /// rows that were rejected only because the schema changed during the write.
+    pub rows: RejectedRows,
 }
 
 /// A value whose type its field does not accept at that time.
@@ -65,6 +69,7 @@ pub struct RejectedPoints {
     pub expired: usize,
     /// Divides `points` by their kind of rejection.
     unexpired_causes: Vec<DropCause>,
+    pub(crate) numbers: RowNumbers,
 }
 
 impl RejectedPoints {
@@ -95,9 +100,32 @@ impl RejectedPoints {
                 reason: EXPIRED_REASON.to_string(),
                 points: self.expired,
                 conflict: None,
+                rows: RejectedRows::new(),
             });
         }
+
+        for cause in &mut causes {
+            cause.rows = self.numbers.rejected_by(cause.kind);
+        }
         causes
+    }
+
+    /// Keeps the tables for which `keep` is true, together with their numbers. `keep` gets each table's position.
+    pub(crate) fn retain_tables(
+        &mut self,
+        batch: &mut Batch,
+        mut keep: impl FnMut(&mut Self, usize, &mut PointTable) -> bool,
+    ) {
+        let mut position = 0;
+        batch.tables.retain_mut(|table| {
+            let is_kept = keep(self, position, table);
+            if is_kept {
+                position += 1;
+            } else {
+                self.numbers.remove_table(position);
+            }
+            is_kept
+        });
     }
 
     pub(crate) fn add(
@@ -110,10 +138,9 @@ impl RejectedPoints {
     }
 
     /// Counts one point.
-    pub(crate) fn add_type_conflict(&mut self, conflict: impl FnOnce() -> TypeConflict) {
+    pub(crate) fn add_type_conflict(&mut self, conflict: &TypeConflict) {
         self.add_cause(RejectionKind::TypeConflict, 1, || {
-            let conflict = conflict();
-            (conflict.to_string(), Some(conflict))
+            (conflict.to_string(), Some(conflict.clone()))
         });
     }
 
@@ -144,6 +171,7 @@ impl RejectedPoints {
             reason,
             points,
             conflict,
+            rows: RejectedRows::new(),
         });
     }
 }
@@ -165,7 +193,9 @@ pub fn drop_expired(batch: &mut Batch, cutoff: i64, rejected: &mut RejectedPoint
     if cutoff == i64::MIN {
         return;
     }
-    rejected.expired += retain_by_time(batch, |time| time >= cutoff);
+    rejected.expired += retain_by_time(batch, rejected, RejectionKind::Expired, |time| {
+        time >= cutoff
+    });
 }
 
 /// Drops the points outside the write limits of a policy.
@@ -179,7 +209,10 @@ pub fn drop_outside_window(
     if allowed == TimeSpan::ALL {
         return;
     }
-    let outside_count = retain_by_time(batch, |time| allowed.contains(time));
+    let outside_count =
+        retain_by_time(batch, rejected, RejectionKind::OutsideWriteWindow, |time| {
+            allowed.contains(time)
+        });
     let expired = rejected.expired;
     let reason = || {
         let mut window = Vec::new();
@@ -204,14 +237,18 @@ pub fn drop_outside_window(
 /// Drops the points whose [`SPECIAL_FIELD`] has a value that is no code. No list shows that field, so a client that used
 /// the name for its own values would not find them again.
 pub fn drop_invalid_special_codes(batch: &mut Batch, rejected: &mut RejectedPoints) {
-    for table in batch
+    for (position, table) in batch
         .tables
         .iter_mut()
-        .filter(|table| table.has_special_field())
+        .enumerate()
+        .filter(|(_, table)| table.has_special_field())
     {
         let mut keep = vec![true; table.rows()];
         for row in table.rows_with_invalid_code() {
             keep[row] = false;
+            rejected
+                .numbers
+                .reject_row(position, row, RejectionKind::InvalidSpecialCode, None);
         }
 
         let count = keep.iter().filter(|keep| !**keep).count();
@@ -226,25 +263,32 @@ pub fn drop_invalid_special_codes(batch: &mut Batch, rejected: &mut RejectedPoin
             )
         };
         rejected.add(RejectionKind::InvalidSpecialCode, reason, count);
-        retain_rows(table, &keep);
+        rejected.numbers.retain_rows(position, table, &keep);
         remove_unused_series(table);
     }
 }
 
 /// Keeps the points whose time satisfies `predicate`. Returns the number of removed points.
-fn retain_by_time(batch: &mut Batch, predicate: impl Fn(i64) -> bool) -> usize {
+fn retain_by_time(
+    batch: &mut Batch,
+    rejected: &mut RejectedPoints,
+    kind: RejectionKind,
+    predicate: impl Fn(i64) -> bool,
+) -> usize {
     let mut removed = 0;
-    for table in &mut batch.tables {
+    rejected.retain_tables(batch, |rejected, position, table| {
         let keep: Vec<bool> = table.times.iter().map(|time| predicate(*time)).collect();
         let count = keep.iter().filter(|keep| !**keep).count();
         if count > 0 {
             removed += count;
-            retain_rows(table, &keep);
+            let rows = (0..keep.len()).filter(|row| !keep[*row]);
+            rejected.numbers.reject_rows(position, rows, kind);
+            rejected.numbers.retain_rows(position, table, &keep);
             // A series without a point must not be registered.
             remove_unused_series(table);
         }
-    }
-    batch.tables.retain(|table| !table.times.is_empty());
+        !table.times.is_empty()
+    });
     removed
 }
 
