@@ -26,7 +26,7 @@ setup: ## install what a build needs
 
 # The whole workspace, so that every command resolves the same features and none
 # compiles a dependency anew. For the same reason, with the features that tests turn on.
-FEATURES := --features storage/test-hooks,process-tests/test-clock
+FEATURES := --features storage/test-hooks,sql/test-hooks,process-tests/test-clock
 BUILD := cargo build --release --workspace $(FEATURES) --bins
 
 # FAST=1 compiles our own crates incrementally and without optimization. Cargo keeps the results of each wrapper apart,

@@ -3,6 +3,8 @@
 
 // A failed `unwrap` simply fails the test.
 #![allow(clippy::unwrap_used)]
+// Tests may use `Path::exists`.
+#![allow(clippy::disallowed_methods)]
 
 mod build_rules;
 mod layer_rules;
@@ -106,7 +108,7 @@ const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
 #[rustfmt::skip]
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("flux", &["flux-syntax", "holt-winters", "points", "re2-syntax", "time-zones"]),
-    ("dashboards", &[]),
+    ("dashboards", &["flux-syntax"]),
     ("flux-syntax", &[]),
     ("holt-winters", &[]),
     ("http-common", &[]),

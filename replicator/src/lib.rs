@@ -4,6 +4,9 @@
 //! Decisions are made by pure functions, which are tested with random histories; tasks then carry them out. The clock,
 //! random numbers and sockets come from an environment that simulations replace.
 
+// Tests may use `Path::exists`.
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 pub mod anti_entropy;
 pub mod app;
 pub mod blocking;

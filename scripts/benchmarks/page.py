@@ -27,6 +27,7 @@ HEADERS: Mapping[str, Row] = {
     "long_costs": ("Part", "Figure", "Result"),
     "resources": WITH_VICTORIA_METRICS,
     "flux_panels": ("Part", "Panel", "Flux, ms", "InfluxQL, ms", "Relative"),
+    "promql_costs": ("Part", "CPU time", "HyperbyteDB", "VictoriaMetrics", "Ratio"),
     "sql_queries": ("Part", "Query", "HyperbyteDB, ms", "DuckDB, ms", "Ratio"),
     "sql_panel": ("Part", "Data", "SQL, ms", "InfluxQL, ms", "Series read", "Files read", "Rows read"),
     "sql_engine": ("Part", "Figure", "Result"),

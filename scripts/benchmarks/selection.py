@@ -261,6 +261,12 @@ def flux(part: ReportPart) -> Rows:
         yield "flux_panels", (panel, *part.cells(panel, "Flux, ms", "InfluxQL, ms", "relative"))
 
 
+def promql(part: ReportPart) -> Rows:
+    yield "workloads", (part.find(r"Data: (.*)[.]"),)
+    for label, _ in part.column("ratio"):
+        yield "promql_costs", (label, *part.cells(label, "hyperbytedb", "VictoriaMetrics", "ratio"))
+
+
 def scaling(part: ReportPart) -> Rows:
     headings = ("More days", "More measurements", "More hosts", "More files")
     cells = [cell for heading in headings for cell in part.under(heading).column("100\N{MULTIPLICATION SIGN}")]
@@ -352,7 +358,7 @@ SELECTIONS: Mapping[str, Callable[[ReportPart], Rows]] = {
     select.__name__: select
     for select in (
         *(ingest, small_writes, graphite, compare, compare_large, realistic, telegraf, sparse, live, long_range),
-        *(clients, cardinality, floats, startup, formats, wide, flux, sql, scaling, compaction, cluster, bucket),
-        *(bucket_load, backup, streams, iceberg, migration),
+        *(clients, cardinality, floats, startup, formats, wide, flux, promql, sql, scaling, compaction, cluster),
+        *(bucket, bucket_load, backup, streams, iceberg, migration),
     )
 }

@@ -3,6 +3,9 @@
 //!
 //! Functions panic on failure, because they are only used in tests.
 
+// Tests may use `Path::exists`.
+#![allow(clippy::disallowed_methods)]
+
 // It is a dependency only for its features; see Cargo.toml.
 use rand_features as _;
 

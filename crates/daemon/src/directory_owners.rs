@@ -13,11 +13,10 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{self, Path, PathBuf};
 use std::{fmt, io};
 
+use plumbing::shell::shell_quote;
 use rustix::fs::{AtFlags, Dir, Gid, Mode, OFlags, Uid, chownat, openat};
 use rustix::io::Errno;
 use rustix::process::geteuid;
-
-use crate::shell::shell_quote;
 
 const ROOT: u32 = 0;
 

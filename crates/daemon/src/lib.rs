@@ -1,10 +1,9 @@
 //! The life cycle of a server process: file modes and owners, sockets, readiness for systemd, background workers,
-//! repeated errors, advised commands and shutdown signals.
+//! repeated errors and shutdown signals.
 
 pub mod directory_owners;
 pub mod private_files;
 pub mod program;
-pub mod shell;
 pub mod shutdown;
 pub mod sockets;
 pub mod supervisor;

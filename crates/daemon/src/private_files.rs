@@ -7,6 +7,7 @@ use std::path::Path;
 
 use rustix::fs::Mode;
 use rustix::process::umask;
+use walkdir::{DirEntry, WalkDir};
 
 const GROUP_AND_OTHER_BITS: u32 = 0o077;
 
@@ -35,19 +36,22 @@ pub fn make_private(directory: &Path) {
 /// Restricts permissions recursively. The directory itself is changed last, so that an interrupted scan is repeated at
 /// the next start. Entries that cannot be changed, such as root's `lost+found`, are protected by their directory.
 fn restrict_permissions(directory: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        let file_type = entry.file_type()?;
-        let result = match () {
-            () if file_type.is_dir() => restrict_permissions(&entry.path()),
-            () if file_type.is_file() => {
-                fs::set_permissions(entry.path(), Permissions::from_mode(0o600))
-            }
-            () => Ok(()),
-        };
-        if let Err(error) = result {
-            tracing::debug!(path = %entry.path().display(), %error, "cannot restrict permissions");
+    for entry in WalkDir::new(directory).min_depth(1) {
+        if let Err(error) = entry
+            .map_err(io::Error::from)
+            .and_then(|entry| restrict_entry(&entry))
+        {
+            tracing::debug!(directory = %directory.display(), %error, "cannot restrict the permissions of an entry");
         }
     }
     fs::set_permissions(directory, Permissions::from_mode(0o700))
+}
+
+fn restrict_entry(entry: &DirEntry) -> io::Result<()> {
+    let mode = match entry.file_type() {
+        kind if kind.is_dir() => 0o700,
+        kind if kind.is_file() => 0o600,
+        _ => return Ok(()),
+    };
+    fs::set_permissions(entry.path(), Permissions::from_mode(mode))
 }

@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::{env, fs, io};
 
+use plumbing::files::is_visible;
 use rustix::fs::{Access, access};
 
 /// After an upgrade has replaced the file, the link in `/proc` still leads to this version.
 fn program_path() -> PathBuf {
-    let path = env::current_exe().ok().filter(|path| path.exists());
+    let path = env::current_exe().ok().filter(|path| is_visible(path));
     path.unwrap_or_else(|| "/proc/self/exe".into())
 }
 

@@ -15,6 +15,7 @@ use config::influxdb2::FOLLOWS_FILE_MARKER;
 use daemon::sockets::listen;
 use daemon::throttle::SOCKET_ERROR_PAUSE;
 use http_server::server::{Listeners, Server, raise_open_file_limit};
+use procfs::ProcError;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
@@ -157,8 +158,12 @@ async fn forward_if_child(mut client: TcpStream, server: SocketAddr) -> std::io:
     let client_port = client.peer_addr()?.port();
     let server_port = client.local_addr()?.port();
     let lookup = move || peer_process::is_descendant(client_port, server_port);
-    // Without `/proc`, every local process gets in, as in InfluxDB's image.
-    if !tokio::task::spawn_blocking(lookup).await?.unwrap_or(true) {
+    let is_admitted = match tokio::task::spawn_blocking(lookup).await? {
+        // Without `/proc`, every local process gets in, as in InfluxDB's image.
+        Err(ProcError::NotFound(_) | ProcError::PermissionDenied(_)) => true,
+        result => result.map_err(std::io::Error::other)?,
+    };
+    if !is_admitted {
         tracing::info!("refused a connection: only init scripts are served during the first start");
         return Ok(());
     }

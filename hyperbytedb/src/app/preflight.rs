@@ -5,6 +5,7 @@ use std::path::Path;
 
 use config::Config;
 use http_server::server::resolve_group;
+use plumbing::files::may_exist;
 use rustix::fs::{Access, access};
 
 use super::{AppError, ingest};
@@ -61,7 +62,7 @@ fn check_writable(file: &Path) -> std::io::Result<()> {
         return Err(std::io::ErrorKind::IsADirectory.into());
     }
     let target = match file.parent() {
-        Some(directory) if !file.exists() => directory,
+        Some(directory) if !may_exist(&file) => directory,
         _ => file.as_path(),
     };
     Ok(access(target, Access::WRITE_OK)?)

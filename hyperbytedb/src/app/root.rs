@@ -14,8 +14,10 @@ use config::Config;
 use config::volume::{self, Account, may_give_files_away};
 use daemon::directory_owners::hand_over;
 use nix::unistd::{Gid, Uid, getgid, getgroups, setgroups, setresgid, setresuid};
+use plumbing::files::{is_visible, may_exist};
 use rustix::fs::{Access, access};
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
+use walkdir::WalkDir;
 
 use super::Recovery;
 
@@ -70,7 +72,7 @@ fn create_directory(directory: &Path, account: Account) -> io::Result<()> {
     let missing_parents: Vec<&Path> = directory
         .ancestors()
         .skip(1)
-        .take_while(|path| !path.exists())
+        .take_while(|path| !may_exist(path))
         .collect();
     fs::create_dir_all(&directory)?;
 
@@ -98,7 +100,7 @@ pub(super) fn hand_over_files(config: &Config) {
 
     for directory in node_directories(config)
         .into_iter()
-        .filter(|directory| directory.exists())
+        .filter(|directory| may_exist(directory))
     {
         if let Err(error) = hand_over(directory, account.user, account.group) {
             tracing::warn!(%error, "cannot give all files in {} to user {account}", directory.display());
@@ -233,7 +235,7 @@ fn settings_files(config: &Config) -> Vec<PathBuf> {
         .into_iter()
         .chain(credentials)
         .chain(in_home)
-        .filter(|path| path.exists())
+        .filter(|path| is_visible(path))
         .collect()
 }
 
@@ -256,17 +258,21 @@ fn check_may_create(directory: &Path) -> Result<(), RootNeeded> {
 }
 
 fn check_contents(directory: &Path) -> Result<(), RootNeeded> {
-    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-        let path = entry.path();
-        if path.ends_with("lost+found") || !path.exists() {
-            continue;
-        }
+    let entries = WalkDir::new(directory)
+        .min_depth(1)
+        .into_iter()
+        .filter_entry(|entry| entry.file_name() != "lost+found")
+        .flatten()
+        .filter(|entry| is_visible(entry.path()));
 
-        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
-            check(&path, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK)?;
-            check_contents(&path)?;
+    for entry in entries {
+        if entry.file_type().is_dir() {
+            check(
+                entry.path(),
+                Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK,
+            )?;
         } else {
-            check(&path, Access::READ_OK | Access::WRITE_OK)?;
+            check(entry.path(), Access::READ_OK | Access::WRITE_OK)?;
         }
     }
     Ok(())

@@ -1,9 +1,8 @@
 //! Says on standard error which configuration a command uses, where a forgotten `--config` would go unnoticed.
 
-use std::path::Path;
-
 use client::output::warn;
 use config::LoadedConfig;
+use plumbing::files::is_visible;
 
 /// The file of the packages' services. No command reads it unasked, because a recovery drill would then hit production.
 const PACKAGED_FILE: &str = "/etc/hyperbytedb/node.toml";
@@ -29,5 +28,5 @@ pub(super) fn advise_packaged_file(loaded: &LoadedConfig) {
 }
 
 fn overlooks_packaged_file(loaded: &LoadedConfig) -> bool {
-    loaded.file_names().is_none() && Path::new(PACKAGED_FILE).exists()
+    loaded.file_names().is_none() && is_visible(PACKAGED_FILE)
 }

@@ -51,7 +51,11 @@ fn cargo_tree(arguments: &[&str]) -> String {
 #[test]
 fn release_build_has_no_features_for_tests() {
     let crates = cargo_tree(&["--format", "{p} {f}"]);
-    for (name, feature) in [("tokio ", "test-util"), ("storage ", "test-hooks")] {
+    for (name, feature) in [
+        ("tokio ", "test-util"),
+        ("storage ", "test-hooks"),
+        ("sql ", "test-hooks"),
+    ] {
         let lines = crates.lines().filter(|line| line.starts_with(name));
         let lines: Vec<&str> = lines.collect();
         assert!(!lines.is_empty(), "{name}is not built");

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use daemon::throttle::FailureThrottle;
+use plumbing::backoff::Backoff;
 use proto::config::PeerAddress;
 use proto::frame::{self, FrameError};
 use tokio::sync::watch;
@@ -70,7 +71,7 @@ pub struct PeerPipeline {
 pub struct FlowControl {
     pub body_bytes: usize,
     max_bytes: usize,
-    backoff: Duration,
+    backoff: Backoff,
 }
 
 impl FlowControl {
@@ -79,22 +80,20 @@ impl FlowControl {
         Self {
             body_bytes: max_bytes,
             max_bytes,
-            backoff: MIN_BACKOFF,
+            backoff: Backoff::new(MIN_BACKOFF, MAX_BACKOFF),
         }
     }
 
     /// Records a success: bodies grow, and the backoff is reset.
     pub fn record_success(&mut self) {
         self.body_bytes = (self.body_bytes + MIN_BODY_BYTES).min(self.max_bytes);
-        self.backoff = MIN_BACKOFF;
+        self.backoff.reset();
     }
 
     /// Records a failure and returns the backoff. `jitter` is from 0 to 1.
     pub fn record_failure(&mut self, jitter: f64) -> Duration {
         self.body_bytes = (self.body_bytes / 2).max(MIN_BODY_BYTES.min(self.max_bytes));
-        let delay = self.backoff.mul_f64(0.5 + jitter);
-        self.backoff = (self.backoff * 2).min(MAX_BACKOFF);
-        delay
+        self.backoff.next_pause().mul_f64(0.5 + jitter)
     }
 }
 

@@ -3,6 +3,7 @@
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use plumbing::files::{AfterPowerCut, replace_file};
 use proto::RaftId;
 use serde::{Deserialize, Serialize};
 
@@ -63,13 +64,10 @@ impl RaftIdentity {
     /// When the file cannot be written.
     pub fn save(&self, directory: &Path) -> std::io::Result<()> {
         std::fs::create_dir_all(directory)?;
-        let path = Self::path(directory);
-        let temp_path = path.with_extension("new");
-        let mut file = std::fs::File::create(&temp_path)?;
-        file.write_all(&serde_json::to_vec(self)?)?;
-        file.sync_all()?;
-        std::fs::rename(&temp_path, &path)?;
-        std::fs::File::open(directory)?.sync_all()
+        let json = serde_json::to_vec(self)?;
+        replace_file(&Self::path(directory), AfterPowerCut::New, |file| {
+            file.write_all(&json)
+        })
     }
 
     /// Removes the identity durably. Callers clear the Raft log next, and an identity that survived a power loss

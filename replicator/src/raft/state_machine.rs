@@ -12,6 +12,7 @@ use openraft::{
     EntryPayload, LogId, OptionalSend, RaftLogId, RaftSnapshotBuilder, SnapshotMeta, StorageError,
     StorageIOError, StoredMembership,
 };
+use plumbing::backoff::Backoff;
 use prost::Message;
 use proto::limits::MAX_APPLY_ENTRIES;
 use proto::v1::log_entry::Payload;
@@ -58,7 +59,7 @@ async fn retry_forever<T, F>(operation: &str, mut call: impl FnMut() -> F) -> T
 where
     F: Future<Output = std::result::Result<T, ClusterError>>,
 {
-    let mut backoff = MIN_BACKOFF;
+    let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
     let mut has_warned = false;
     loop {
         match call().await {
@@ -70,8 +71,7 @@ where
                 }
             }
         }
-        tokio::time::sleep(backoff).await;
-        backoff = (backoff * 2).min(MAX_BACKOFF);
+        tokio::time::sleep(backoff.next_pause()).await;
     }
 }
 

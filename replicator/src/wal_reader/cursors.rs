@@ -2,8 +2,10 @@
 //! have.
 
 use std::collections::BTreeMap;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 
+use plumbing::files::{AfterPowerCut, replace_file};
 use proto::WalId;
 use serde::{Deserialize, Serialize};
 
@@ -65,10 +67,10 @@ impl CursorFile {
     /// When the file cannot be written. The old file is kept.
     pub fn save(&self, directory: &Path) -> std::io::Result<()> {
         std::fs::create_dir_all(directory)?;
-        let path = Self::path(directory);
-        let temp_path = path.with_extension("new");
-        std::fs::write(&temp_path, serde_json::to_vec(self)?)?;
-        std::fs::rename(temp_path, path)
+        let json = serde_json::to_vec(self)?;
+        replace_file(&Self::path(directory), AfterPowerCut::Anything, |file| {
+            file.write_all(&json)
+        })
     }
 
     #[must_use]

@@ -172,7 +172,7 @@ impl SimulatedMachine {
             self.hints.wipe();
             self.raft.wipe();
             let directory = PathBuf::from(&self.config.lock().cluster.replicator_dir);
-            if directory.exists() && !self.keeps_identity {
+            if directory.is_dir() && !self.keeps_identity {
                 std::fs::remove_dir_all(directory).unwrap();
             }
         }

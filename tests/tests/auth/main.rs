@@ -2,6 +2,8 @@
 
 // Clippy allows `unwrap` in tests, but not in their helpers.
 #![allow(clippy::unwrap_used)]
+// Tests may use `Path::exists`.
+#![allow(clippy::disallowed_methods)]
 
 mod auth_states;
 mod authorization;

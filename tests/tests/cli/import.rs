@@ -434,15 +434,20 @@ fn ambiguous_csv_is_rejected_with_an_explanation() {
     assert!(fixture.rows("SHOW MEASUREMENTS").is_empty());
     for (name, content, message) in [
         ("table", &b"time,city\n2026-01-31,Oslo\n"[..], "--tags"),
-        ("a.json", b"{\"results\": []}", "JSON"),
+        ("a.json", b"{\"results\": []}", "cannot be imported"),
         ("a.parquet", b"PAR1\x15\x04", "Parquet"),
         (
             "a.xlsx",
             b"PK\x03\x04\x14\0xl/workbook.xml",
             "save it again as .xlsx",
         ),
-        ("a.xls", b"\xd0\xcf\x11\xe0", "save it as .xlsx"),
-        ("a.html", b"<!DOCTYPE html><html>", "HTML"),
+        (
+            "a.xls",
+            b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1\0\0",
+            ".xlsx without a password",
+        ),
+        ("unmarked", b"m\0 \0v\0=\x001\0\n\0", "--encoding utf-16le"),
+        ("a.html", b"<!DOCTYPE html><html>", "cannot be imported"),
     ] {
         let output = fixture.import(&fixture.write_file(name, content), &[]);
         assert_eq!(output.status, Some(1), "{name}: {output:?}");

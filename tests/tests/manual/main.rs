@@ -3,6 +3,8 @@
 
 // A failed `unwrap` simply fails the test.
 #![allow(clippy::unwrap_used)]
+// Tests may use `Path::exists`.
+#![allow(clippy::disallowed_methods)]
 
 mod clients;
 mod clustering;

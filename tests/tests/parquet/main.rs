@@ -1,5 +1,8 @@
 //! The data files are plain Parquet that other programs can read on their own.
 
+// Tests may use `Path::exists`.
+#![allow(clippy::disallowed_methods)]
+
 mod clock_jumps;
 mod copy;
 mod copy_expiry;

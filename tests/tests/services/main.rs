@@ -3,6 +3,8 @@
 
 // Clippy allows `unwrap` in tests, but not in their helpers.
 #![allow(clippy::unwrap_used)]
+// Tests may use `Path::exists`.
+#![allow(clippy::disallowed_methods)]
 
 mod backfill;
 mod collectd;

@@ -3,6 +3,7 @@
 use std::fs::File;
 
 use hyper::{Method, StatusCode};
+use plumbing::files::is_visible;
 use serde_json::json;
 use takeover::TakeoverNotice;
 
@@ -17,7 +18,7 @@ pub fn handle(notice: &TakeoverNotice, method: &Method) -> Result<HttpResponse, 
     let report = notice
         .report
         .as_ref()
-        .filter(|_| !notice.dismissal_file.exists());
+        .filter(|_| !is_visible(&notice.dismissal_file));
     if *method != Method::DELETE {
         let body = json!({ "report": report, "warning": notice.warning });
         return Ok(json(StatusCode::OK, &body));

@@ -9,6 +9,7 @@ use influxql::ast::{
     AlterRetentionPolicy, CreateDatabase, CreateRetentionPolicy, PolicyOptions, Query, Statement,
 };
 use percent_encoding::percent_decode_str;
+use points::calendar::SECOND_NS;
 use query::error::QueryError;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -22,7 +23,6 @@ use crate::http::common::response::{HttpResponse, ResponseBody, json};
 use crate::http::common::target::RequestTarget;
 use crate::http::route_table;
 
-const NS_PER_SECOND: i64 = 1_000_000_000;
 /// The default number of buckets in a response.
 const DEFAULT_LIMIT: usize = 100;
 
@@ -303,8 +303,8 @@ fn bucket_json(database: &Database, policy: &Policy) -> Value {
         "type": "user",
         "retentionRules": [{
             "type": "expire",
-            "everySeconds": policy.duration_ns / NS_PER_SECOND,
-            "shardGroupDurationSeconds": policy.shard_duration_ns / NS_PER_SECOND,
+            "everySeconds": policy.duration_ns / SECOND_NS,
+            "shardGroupDurationSeconds": policy.shard_duration_ns / SECOND_NS,
         }],
     })
 }

@@ -1,6 +1,9 @@
 //! Writes to a real InfluxDB, then reads its backups and directories: the values must be exactly those that the server
 //! returns. `scripts/setup tests` installs the server.
 
+// Tests may use `Path::exists`.
+#![allow(clippy::disallowed_methods)]
+
 mod bit_flips;
 mod directories;
 mod increments;

@@ -81,7 +81,7 @@ fn advised_name_replaces_the_copy_for_good_even_with_an_empty_database() {
     run(&influxdb, &target, &["--db=d:old"]).assert(0, "equal");
     influxdb.client().run("DROP DATABASE d; CREATE DATABASE d");
 
-    run(&influxdb, &target, &[]).assert(1, "--db='d:old'");
+    run(&influxdb, &target, &[]).assert(1, "--db d:old");
     run(&influxdb, &target, &["--db=d:old"]).assert(0, REPLACED);
 
     assert_eq!(point_count(target.node.client(), "old"), 0);

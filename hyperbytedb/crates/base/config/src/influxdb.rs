@@ -10,6 +10,7 @@ use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use plumbing::files::is_visible;
 use proto::config::{KeySpellings, UnreadSetting, describe_toml_error};
 use toml::{Table, Value};
 
@@ -50,7 +51,7 @@ pub fn find_usual_influxdb_file(home: Option<&Path>) -> Option<PathBuf> {
     home.map(|home| home.join(".influxdb/influxdb.conf"))
         .into_iter()
         .chain([IMAGE_CONFIG_PATH.into()])
-        .find(|path| path.exists())
+        .find(|path| is_visible(path))
 }
 
 /// How a node in the place of InfluxDB 2.x reads the settings for its address and its TLS.
@@ -200,7 +201,7 @@ impl InfluxDbSettings {
     /// The path of the file that was read, if any.
     pub fn path(&self) -> Option<&Path> {
         let path = self.environment.get(CONFIG_PATH_VARIABLE).map(Path::new);
-        path.filter(|path| path.exists())
+        path.filter(|path| is_visible(path))
     }
 
     /// Lets each listener that InfluxDB's settings enable without an address use the IP address of the HTTP server.

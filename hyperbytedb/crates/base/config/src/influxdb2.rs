@@ -10,6 +10,7 @@ mod tests;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
+use plumbing::files::is_visible;
 use toml::Table;
 
 use self::settings::{
@@ -124,7 +125,7 @@ fn has_image_paths(
         .get(meta_variable)
         .map(Path::new)
         .is_some_and(|meta_dir| {
-            has_catalog(meta_dir) && !meta_dir.join(FOLLOWS_FILE_MARKER).exists()
+            has_catalog(meta_dir) && !is_visible(meta_dir.join(FOLLOWS_FILE_MARKER))
         });
     let has_image_variable = environment
         .get(IMAGE_VARIABLE)
@@ -220,7 +221,7 @@ impl V2Container {
         let has_init_variables = environment.keys().any(|name| name.starts_with(INIT_PREFIX));
         // The image's own configuration keeps the engine on its volume, also if the Bolt file is moved.
         let usual_engine =
-            Some(usual.join("engine")).filter(|engine| is_in_image && engine.exists());
+            Some(usual.join("engine")).filter(|engine| is_in_image && is_visible(engine));
 
         Self {
             has_init_variables,
@@ -246,7 +247,7 @@ impl V2Container {
             .settings
             .get(BIND_ADDRESS)
             .filter(|setting| setting.is_from_file)?;
-        (!has_store(meta_dir) || meta_dir.join(FOLLOWS_FILE_MARKER).exists())
+        (!has_store(meta_dir) || is_visible(meta_dir.join(FOLLOWS_FILE_MARKER)))
             .then_some(&setting.value)
     }
 

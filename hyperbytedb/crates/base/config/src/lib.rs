@@ -37,6 +37,7 @@ pub mod volume;
 
 use std::path::{Path, PathBuf};
 
+use plumbing::files::is_visible;
 use proto::config::KeySpellings;
 
 use self::influxdb::{InfluxDbSettings, V2Rules};
@@ -132,7 +133,7 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
     let meta_dir = Path::new(&config.storage.meta_dir);
     let v2_rules = V2Rules {
         address: influxdb.v2.address_in_file(meta_dir),
-        ignores_v1_server: meta_dir.join(influxdb2::IGNORES_V1_MARKER).exists()
+        ignores_v1_server: is_visible(meta_dir.join(influxdb2::IGNORES_V1_MARKER))
             || volume::awaits_v2_data(&config),
     };
     if takeover.is_some() || v2_rules != V2Rules::default() {

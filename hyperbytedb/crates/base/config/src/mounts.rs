@@ -5,6 +5,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use procfs::process::MountInfo;
+
 /// A line of `/proc/self/mountinfo`; see `proc_pid_mountinfo(5)`.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Mount {
@@ -24,12 +26,16 @@ pub(crate) enum Backing {
 
 impl Mount {
     pub fn parse(line: &str) -> Option<Self> {
+        MountInfo::from_line(line).ok().as_ref().map(Self::new)
+    }
+
+    /// The library leaves the kernel's escapes in the paths.
+    pub fn new(mount: &MountInfo) -> Self {
         let unescape = |path: &str| path.replace("\\040", " ").replace("\\134", "\\").into();
-        let mut paths = line.split(' ').skip(3).map(unescape);
-        Some(Self {
-            root: paths.next()?,
-            point: paths.next()?,
-        })
+        Self {
+            root: unescape(&mount.root),
+            point: unescape(&mount.mount_point.to_string_lossy()),
+        }
     }
 
     /// Docker and Podman keep an anonymous volume in `ID/_data`, containerd in `volumes/ID`, and CRI-O in `mounts/ID`.

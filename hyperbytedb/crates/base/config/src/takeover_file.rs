@@ -8,6 +8,7 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
+use plumbing::files::is_visible;
 use proto::config::describe_toml_error;
 use toml::{Table, Value};
 
@@ -89,7 +90,9 @@ impl TakeoverFile {
         // A process that may not even look for the file cannot open the catalog beside it, and so serves nothing.
         let text = match fs::read_to_string(&path) {
             Ok(text) => text,
-            Err(error) if error.kind() == ErrorKind::NotFound || !path.exists() => return Ok(None),
+            Err(error) if error.kind() == ErrorKind::NotFound || !is_visible(&path) => {
+                return Ok(None);
+            }
             Err(error) => return Err(format!("{}: {error}", path.display())),
         };
         let settings = text.parse().map_err(|error| {

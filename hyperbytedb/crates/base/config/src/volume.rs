@@ -16,6 +16,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use influxdb_conf::InfluxDbDirectories;
+use plumbing::files::is_visible;
 
 pub use self::account::{Account, account_after_root, may_give_files_away};
 pub use self::choice::Obstacle;
@@ -245,7 +246,7 @@ fn existing_subdirectory(config: &Config, layout: &InfluxDbLayout) -> Option<Pat
     let has_node_directory = |root: &PathBuf| {
         DirectoryKind::ALL
             .into_iter()
-            .any(|kind| root.join(kind.node_name()).exists())
+            .any(|kind| is_visible(root.join(kind.node_name())))
     };
     volumes
         .map(|volume| volume.join(SUBDIRECTORY))
@@ -266,7 +267,7 @@ fn closed_volume(layout: &InfluxDbLayout) -> Option<&Path> {
     let volume = meta_dir.parent()?;
     let is_new_entry = |kind: DirectoryKind| {
         let directory = layout.node_dir(kind);
-        directory.parent() == Some(volume) && !directory.exists()
+        directory.parent() == Some(volume) && !is_visible(directory)
     };
 
     let account = account::for_catalog(meta_dir)?;
@@ -322,7 +323,7 @@ pub fn plan_start(config: &Config) -> StartPlan {
         (StartChoice::TakeOver, Some(target)) => StartPlan::TakeOver {
             passed_over: layout
                 .find_files()
-                .filter(|v1| source.is_v2() && v1.meta_db().exists()),
+                .filter(|v1| source.is_v2() && is_visible(v1.meta_db())),
             source,
             target,
         },
@@ -342,7 +343,7 @@ pub fn plan_start(config: &Config) -> StartPlan {
 /// Compose hands an anonymous volume on, also after the owner has mounted the one that had been missing.
 fn find_hidden_volume(config: &Config, layout: &InfluxDbLayout) -> Option<PathBuf> {
     let meta_dir = layout.node_dir(DirectoryKind::Meta);
-    let has_taken_over = meta_dir.with_file_name(takeover_file::FILE_NAME).exists();
+    let has_taken_over = is_visible(meta_dir.with_file_name(takeover_file::FILE_NAME));
     if !may_take_over() || !is_anonymous(meta_dir) || has_taken_over {
         return None;
     }
@@ -404,7 +405,7 @@ fn find_source(config: &Config, layout: &InfluxDbLayout) -> Option<InfluxDbFiles
     let bolt = bolt_candidates(config, layout)
         .into_iter()
         // InfluxDB's image makes its volume private.
-        .find(|bolt| bolt.exists() || Some(bolt) == usual && is_forbidden(bolt));
+        .find(|bolt| is_visible(bolt) || Some(bolt) == usual && is_forbidden(bolt));
     match bolt {
         Some(bolt) => Some(InfluxDbFiles::V2 {
             bolt,
@@ -474,7 +475,7 @@ fn volume_around(data_dir: &Path) -> &Path {
 
 /// Returns true if a directory has a catalog or a WAL.
 pub(crate) fn has_store(directory: &Path) -> bool {
-    directory.join("CURRENT").exists()
+    is_visible(directory.join("CURRENT"))
 }
 
 /// Returns true if a directory is missing or has no entries.

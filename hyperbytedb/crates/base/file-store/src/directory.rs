@@ -7,6 +7,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use tempfile::TempPath;
+use walkdir::WalkDir;
 
 use crate::Result;
 use crate::error::WithPath;
@@ -109,19 +110,28 @@ pub fn list_directories(directory: &Path) -> Result<Vec<String>> {
     Ok(names.collect())
 }
 
-pub fn list_recursively(
-    directory: &Path,
-    key: &str,
-    files: &mut BTreeMap<String, u64>,
-) -> Result<()> {
-    for entry in read_entries(directory)? {
-        let key = format!("{key}/{}", entry.file_name().to_string_lossy());
-        match entry.metadata() {
-            Ok(metadata) if metadata.is_dir() => list_recursively(&entry.path(), &key, files)?,
-            // A partial file of another process may be gone by now.
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            metadata => drop(files.insert(key, metadata.with_path(&entry.path())?.len())),
+/// The sizes of the files below `directory`, by keys that begin with `prefix`.
+pub fn list_recursively(directory: &Path, prefix: &str) -> Result<BTreeMap<String, u64>> {
+    let mut files = BTreeMap::new();
+    for entry in WalkDir::new(directory).min_depth(1) {
+        let (metadata, entry) = match entry.and_then(|entry| Ok((entry.metadata()?, entry))) {
+            Ok(found) => found,
+            Err(error) => {
+                let path = error.path().unwrap_or(directory).to_path_buf();
+                match error.into_io_error() {
+                    Some(error) if error.kind() != ErrorKind::NotFound => {
+                        return Err(error).with_path(&path);
+                    }
+                    // The directory need not exist, and a partial file of another process may be gone by now.
+                    _ => continue,
+                }
+            }
+        };
+
+        if !metadata.is_dir() {
+            let key = format!("{prefix}/{}", entry.relative_path().display());
+            files.insert(key, metadata.len());
         }
     }
-    Ok(())
+    Ok(files)
 }

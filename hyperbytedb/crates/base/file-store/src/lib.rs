@@ -2,6 +2,9 @@
 //!
 //! All calls block, so they must not be made on a thread of an async runtime.
 
+// Tests may use `Path::exists`.
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 mod bucket;
 mod directory;
 mod error;
@@ -122,11 +125,7 @@ impl FileStore {
     /// When the files cannot be listed.
     pub fn list_with_partial_files(&self, prefix: &str) -> Result<BTreeMap<String, u64>> {
         match self {
-            Self::Directory(root) => {
-                let mut files = BTreeMap::new();
-                list_recursively(&root.join(prefix), prefix, &mut files)?;
-                Ok(files)
-            }
+            Self::Directory(root) => list_recursively(&root.join(prefix), prefix),
             Self::Bucket(remote) => {
                 let objects = remote.wait(remote.bucket.list(&format!("{prefix}/")))?;
                 let objects = objects.into_iter();

@@ -1,21 +1,19 @@
 //! Dashboards, and the formats in which InfluxDB 2.x describes them. The crate does no I/O.
 //!
 //! A [`Dashboard`] follows the format of InfluxDB's templates, and has its own copy of its variables. `documents` parses a
-//! file, `template` reads its resources, and `export` and `yaml_writer` write one. InfluxDB itself stores a cell as a **view**, whose
+//! file, `template` reads its resources, and `export` and `yaml` write one. InfluxDB itself stores a cell as a **view**, whose
 //! options have other names; `views` converts those, for a migration and for the files of its web interface (`web_export`).
 
 mod completion;
 mod dashboard;
 mod documents;
 mod export;
-mod script_code;
 mod spare_variables;
 mod template;
 mod variables;
 pub mod views;
 mod web_export;
 mod yaml;
-mod yaml_writer;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -25,7 +23,7 @@ pub use self::export::{Export, to_template};
 pub use self::spare_variables::SpareVariables;
 pub use self::template::{Kind, Resource, Template, TemplateError, gather_dashboards};
 pub use self::variables::{Definitions, add_used_variables, by_name, undefined_variables};
-pub use self::yaml_writer::to_yaml;
+pub use self::yaml::to_yaml;
 
 /// A JSON object.
 pub type Members = Map<String, Value>;

@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use flux_syntax::split_tokens;
 use serde_json::Value;
 
 use crate::dashboard::is_flux;
-use crate::script_code::{BLANK, blank_all_but_code};
 use crate::{Dashboard, text};
 
 /// These members of `v` stand for the time range, and need no definition.
@@ -73,23 +73,35 @@ pub fn undefined_variables(dashboard: &Dashboard) -> BTreeSet<&str> {
 
 /// Like [`used_names`], but without comments and texts, and without any name if a function has a parameter `v`.
 fn needed_names(script: &str) -> Vec<&str> {
-    let code = blank_all_but_code(script);
-    if has_parameter_v(&code) {
+    let tokens = split_tokens(script);
+    if has_parameter_v(&tokens) {
         return Vec::new();
     }
 
-    // The name in `v["name"]` is a text itself, so what stands before it decides.
-    name_places(script)
-        .filter(|place| code.as_bytes()[place.start - 1] != BLANK)
-        .map(|place| &script[place])
+    (0..tokens.len())
+        .filter(|start| !tokens[..*start].ends_with(&["."]))
+        .filter_map(|start| match tokens[start..] {
+            ["v", ".", name, ..] => Some(name).filter(|name| name.starts_with(is_in_name)),
+            ["v", "[", name, ..] => name.strip_prefix('"')?.strip_suffix('"'),
+            _ => None,
+        })
         .collect()
 }
 
-fn has_parameter_v(code: &str) -> bool {
-    code.match_indices("=>")
-        .filter_map(|(end, _)| code[..end].trim_end().strip_suffix(')')?.rsplit_once('('))
-        .flat_map(|(_, parameters)| parameters.split(','))
-        .any(|parameter| parameter.split('=').next().map(str::trim) == Some("v"))
+fn has_parameter_v(tokens: &[&str]) -> bool {
+    tokens
+        .split_inclusive(|token| *token == "=>")
+        .filter_map(|head| {
+            head.strip_suffix(&[")", "=>"])?
+                .rsplit(|token| *token == "(")
+                .next()
+        })
+        .flat_map(|parameters| parameters.split(|token| *token == ","))
+        .any(|parameter| matches!(parameter, ["v"] | ["v", "=", ..]))
+}
+
+fn is_in_name(character: char) -> bool {
+    character.is_alphanumeric() || character == '_'
 }
 
 /// Every name that a dashboard defines or seems to use.
@@ -185,7 +197,6 @@ fn used_names(script: &str) -> impl Iterator<Item = &str> {
 }
 
 fn name_places(script: &str) -> impl Iterator<Item = Range<usize>> {
-    let is_in_name = |c: char| c.is_alphanumeric() || c == '_';
     script.match_indices('v').filter_map(move |(start, _)| {
         if script[..start].ends_with(|c| is_in_name(c) || c == '.') {
             return None;
@@ -211,6 +222,15 @@ fn name_places(script: &str) -> impl Iterator<Item = Range<usize>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_members_of_v_in_code_are_needed() {
+        let script =
+            r#"f(a: v.a, b: v["b"], c: "v.x ${v.c}", d: (/"v.x/), e: r.v.x, f: v.d) // v.x"#;
+
+        assert_eq!(needed_names(script), ["a", "b", "c", "d"]);
+        assert!(needed_names("f = (r, v=1) => v.a").is_empty());
+    }
 
     #[test]
     fn statement_with_parameters_gets_their_variables_but_none_for_the_range() {

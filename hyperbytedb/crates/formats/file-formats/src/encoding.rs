@@ -2,7 +2,7 @@
 
 use std::io::{self, Read};
 
-use encoding_rs::{CoderResult, Decoder, Encoding, UTF_8, UTF_16BE, UTF_16LE};
+use encoding_rs::{CoderResult, Decoder, Encoding, UTF_8};
 
 use crate::pause::WithoutPauses;
 
@@ -16,9 +16,8 @@ pub fn find_encoding(name: &str) -> Option<&'static Encoding> {
 
 /// Reads text as UTF-8 and removes its byte order mark.
 ///
-/// A byte order mark determines the encoding, even if the caller specifies another. Without a mark, the text is read as
-/// UTF-16 if it starts with alternating zero and non-zero bytes. Any other text is decoded with the specified encoding,
-/// or passed through unchanged if none was specified.
+/// A byte order mark determines the encoding, even if the caller specifies another. Without a mark, the text is
+/// decoded with the specified encoding, or passed through unchanged if none was specified.
 pub struct Utf8Reader<R> {
     source: R,
     /// `None` passes the bytes through.
@@ -38,12 +37,8 @@ impl<R: Read> Utf8Reader<R> {
     pub fn new(mut source: R, explicit_encoding: Option<&'static Encoding>) -> io::Result<Self> {
         let mut head = Vec::new();
         WithoutPauses(&mut source).take(4).read_to_end(&mut head)?;
-        let (encoding, bom_length) = match (Encoding::for_bom(&head), head.as_slice()) {
-            (Some((encoding, length)), _) => (encoding, length),
-            (None, [a, 0, b, 0]) if *a > 0 && *b > 0 => (UTF_16LE, 0),
-            (None, [0, a, 0, b]) if *a > 0 && *b > 0 => (UTF_16BE, 0),
-            (None, _) => (explicit_encoding.unwrap_or(UTF_8), 0),
-        };
+        let (encoding, bom_length) =
+            Encoding::for_bom(&head).unwrap_or((explicit_encoding.unwrap_or(UTF_8), 0));
         head.drain(..bom_length);
         let mut reader = Self {
             source,
@@ -143,7 +138,7 @@ mod tests {
         assert_eq!(read(with_bom.as_bytes(), Some("cp1252")).unwrap(), text);
         assert_eq!(read(b"K\xf6ln", Some("cp1252")).unwrap(), "Köln");
         assert_eq!(
-            read(&utf_16("m v=1", u16::to_le_bytes), None).unwrap(),
+            read(&utf_16("m v=1", u16::to_le_bytes), Some("utf-16le")).unwrap(),
             "m v=1"
         );
         assert!(find_encoding("no such code").is_none());

@@ -14,5 +14,5 @@ pub mod workbook;
 
 pub use csv::{CsvError, CsvOptions, CsvPlan, PointReader, RowError};
 pub use encoding::{Utf8Reader, find_encoding};
-pub use recognize::{FileFormat, UnsupportedFormat, recognize};
+pub use recognize::{FileFormat, recognize};
 pub use text::TextReader;

@@ -15,7 +15,7 @@ pub const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
 /// The format of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FileFormat {
-    /// Line protocol, with or without the header of an export. Unknown formats count as line protocol, so that their
+    /// Line protocol, with or without the header of an export. Unknown kinds of text count as line protocol, so that their
     /// lines are rejected one by one.
     LineProtocol,
     Csv,
@@ -23,45 +23,9 @@ pub enum FileFormat {
     Workbook,
     /// Parquet, or Arrow as a file or a stream.
     Columnar,
-    Unsupported(UnsupportedFormat),
+    /// Binary data or markup, for which there is no reader.
+    Unsupported,
 }
-
-/// A file format that cannot be imported.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct UnsupportedFormat {
-    /// The name of the format, with an article.
-    pub name: &'static str,
-    /// Advice on how to import the data.
-    pub advice: &'static str,
-}
-
-const UNPACK_ADVICE: &str = "unpack it and import its contents";
-const SAVE_AS_XLSX_ADVICE: &str = "save it as .xlsx, without a password, and import that";
-const CONVERT_ADVICE: &str = "convert it to CSV or line protocol first";
-
-/// The magic numbers of binary formats.
-const MAGIC_NUMBERS: &[(&[u8], &str, &str)] = &[
-    (
-        b"\xd0\xcf\x11\xe0",
-        "an old or encrypted Excel file",
-        SAVE_AS_XLSX_ADVICE,
-    ),
-    (
-        b"\x16\xd1\x16\xd1",
-        "an InfluxDB data file",
-        "export the database as line protocol with `influx_inspect export`",
-    ),
-    (b"\x28\xb5\x2f\xfd", "compressed with zstd", UNPACK_ADVICE),
-    (b"\xfd7zXZ\0", "compressed with xz", UNPACK_ADVICE),
-    (b"BZh", "compressed with bzip2", UNPACK_ADVICE),
-    (b"\x04\x22\x4d\x18", "compressed with lz4", UNPACK_ADVICE),
-    (b"7z\xbc\xaf", "a 7-Zip archive", UNPACK_ADVICE),
-    (b"Rar!", "a RAR archive", UNPACK_ADVICE),
-    (b"SQLite format 3\0", "an SQLite database", CONVERT_ADVICE),
-    (b"%PDF", "a PDF file", CONVERT_ADVICE),
-    (b"Obj\x01", "an Avro file", CONVERT_ADVICE),
-    (b"ORC", "an ORC file", CONVERT_ADVICE),
-];
 
 /// Recognizes a format from the first few KiB of a file. If the file is text, they must be UTF-8.
 #[must_use]
@@ -75,16 +39,16 @@ pub fn recognize(head: &[u8]) -> FileFormat {
     if crate::columnar::has_magic(head) {
         return FileFormat::Columnar;
     }
-    if let Some(format) = detect_binary_format(head) {
-        return FileFormat::Unsupported(format);
+    if is_binary(head) || is_tar(head) {
+        return FileFormat::Unsupported;
     }
     let text = String::from_utf8_lossy(head).replace('\0', "");
     let text = text.trim_start();
     if CsvDialect::detect(text) != CsvDialect::Plain {
         return FileFormat::Csv;
     }
-    if let Some(format) = detect_markup_format(text) {
-        return FileFormat::Unsupported(format);
+    if is_markup(text) {
+        return FileFormat::Unsupported;
     }
     // An export starts with comments and statements, so its first lines may not contain any points.
     if !has_export_comment(text) && has_csv_header(text, has_points(head)) {
@@ -157,39 +121,16 @@ fn first_lines(text: &str) -> impl Iterator<Item = &str> {
 
 fn recognize_archive(head: &[u8]) -> FileFormat {
     let names = String::from_utf8_lossy(head);
-    if names.contains("opendocument.spreadsheet") {
-        return FileFormat::Unsupported(UnsupportedFormat {
-            name: "an OpenDocument spreadsheet",
-            advice: SAVE_AS_XLSX_ADVICE,
-        });
-    }
-
     if names.contains("xl/") || names.contains("[Content_Types]") {
-        return FileFormat::Workbook;
+        FileFormat::Workbook
+    } else {
+        FileFormat::Unsupported
     }
-    FileFormat::Unsupported(UnsupportedFormat {
-        name: "a ZIP archive",
-        advice: UNPACK_ADVICE,
-    })
 }
 
-fn detect_binary_format(head: &[u8]) -> Option<UnsupportedFormat> {
-    if head.get(257..262) == Some(b"ustar") {
-        return Some(UnsupportedFormat {
-            name: "a tar archive",
-            advice: UNPACK_ADVICE,
-        });
-    }
-    let entry = MAGIC_NUMBERS
-        .iter()
-        .find(|(magic, ..)| head.starts_with(magic));
-    if let Some((_, name, advice)) = entry {
-        return Some(UnsupportedFormat { name, advice });
-    }
-    is_binary(head).then_some(UnsupportedFormat {
-        name: "not a text file",
-        advice: CONVERT_ADVICE,
-    })
+/// An archive of text files would pass as text with zero bytes, and be imported without the first line of each file.
+fn is_tar(head: &[u8]) -> bool {
+    matches!(head.get(257..265), Some(b"ustar\x0000" | b"ustar  \0"))
 }
 
 /// Tells binary data from text in which power cuts have left runs of zero bytes. A tenth of random bytes are control
@@ -205,27 +146,17 @@ fn is_binary(head: &[u8]) -> bool {
     !bytes.contains(&b'\n') || (controls - 1) * 20 > bytes.len()
 }
 
-/// Recognizes JSON, HTML and XML by prefixes that a measurement name would not start with.
-fn detect_markup_format(text: &str) -> Option<UnsupportedFormat> {
-    let prefix = text
-        .get(..text.floor_char_boundary(200))
-        .unwrap_or_default();
-    let prefix = prefix.to_ascii_lowercase();
+/// Markup must not be tried as line protocol, because a line of XML such as `<row id="1"` is a valid point.
+fn is_markup(text: &str) -> bool {
+    let prefix = text[..text.floor_char_boundary(200)].to_ascii_lowercase();
     let is_json = prefix
         .strip_prefix(['{', '['])
         .is_some_and(|rest| rest.trim_start().starts_with(['"', '{', '[']));
-    let name = match prefix.as_str() {
-        _ if is_json => "JSON",
-        text if text.starts_with("<!doctype html") || text.starts_with("<html") => {
-            "a web page (HTML)"
-        }
-        text if text.starts_with("<?xml") => "XML",
-        _ => return None,
-    };
-    Some(UnsupportedFormat {
-        name,
-        advice: CONVERT_ADVICE,
-    })
+
+    is_json
+        || ["<!doctype html", "<html", "<?xml"]
+            .iter()
+            .any(|start| prefix.starts_with(start))
 }
 
 #[cfg(test)]
@@ -233,9 +164,20 @@ mod tests {
     use super::*;
 
     #[test]
+    fn tar_archive_of_text_is_unsupported() {
+        let mut head = b"points.lp".to_vec();
+        head.resize(257, 0);
+        head.extend(b"ustar  \0");
+        head.resize(512, 0);
+        head.extend(b"m v=1 1\n".repeat(100));
+
+        assert_eq!(recognize(&head), FileFormat::Unsupported);
+    }
+
+    #[test]
     fn format_is_recognized_from_first_bytes() {
         let format_name = |head: &[u8]| match recognize(head) {
-            FileFormat::Unsupported(format) => format.name,
+            FileFormat::Unsupported => "unsupported",
             FileFormat::Csv => "csv",
             FileFormat::Workbook => "workbook",
             FileFormat::Columnar => "columnar",
@@ -244,6 +186,8 @@ mod tests {
         for (head, expected) in [
             (&b"cpu,host=a v=1 1\n"[..], "lines"),
             (b"", "lines"),
+            (b"ORCHARD,row=1 v=1\n", "lines"),
+            (b"BZh v=1\n", "lines"),
             (b"PAR1\x15\x04", "columnar"),
             (b"ARROW1\0\0", "columnar"),
             (b"# DDL\nCREATE DATABASE d\n", "lines"),
@@ -263,18 +207,18 @@ mod tests {
             (b"name,tags,time,v\n", "csv"),
             (b"name,time,v\n", "csv"),
             (b"# m,h=a\ntime,v\n", "csv"),
-            (b"{\"results\":[]}", "JSON"),
-            (b"<!DOCTYPE html><html>", "a web page (HTML)"),
-            (b"<?xml version=\"1.0\"?>", "XML"),
+            (b"{\"results\":[]}", "unsupported"),
+            (b"<!DOCTYPE html><html>", "unsupported"),
+            (b"<?xml version=\"1.0\"?>", "unsupported"),
             (b"PK\x03\x04....xl/workbook.xml", "workbook"),
             (
                 b"PK\x03\x04....mimetypeapplication/vnd.oasis.opendocument.spreadsheet",
-                "an OpenDocument spreadsheet",
+                "unsupported",
             ),
-            (b"PK\x03\x04....a.txt", "a ZIP archive"),
-            (b"ab\0\0\x01\x02", "not a text file"),
-            (b"\0\0\0\0", "not a text file"),
-            (b"\x22\x04t\0,\0v\0\n\0", "not a text file"),
+            (b"PK\x03\x04....a.txt", "unsupported"),
+            (b"ab\0\0\x01\x02", "unsupported"),
+            (b"\0\0\0\0", "unsupported"),
+            (b"\x22\x04t\0,\0v\0\n\0", "unsupported"),
             (b"time,v\n\0\0\0\0 2026-01-01,1\n", "csv"),
             (b"m v=1 1\n\0\0\0\0", "lines"),
         ] {

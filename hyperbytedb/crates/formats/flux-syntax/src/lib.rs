@@ -12,12 +12,14 @@ mod parser;
 mod span;
 #[cfg(test)]
 mod tests;
+mod tokens;
 
 pub use ast::*;
 pub use json::parse_extern;
 pub use literal::{parse_duration, parse_time, quote};
 pub use parser::parse;
 pub use span::{Position, Span, SyntaxError};
+pub use tokens::split_tokens;
 
 /// The size of the longest script.
 pub const MAX_SCRIPT_BYTES: usize = 1 << 20;

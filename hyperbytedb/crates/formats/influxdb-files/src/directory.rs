@@ -9,6 +9,7 @@ use std::io::{BufReader, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use influxdb_conf::InfluxDbDirectories;
+use plumbing::files::is_visible;
 
 use crate::dataset::{metadata_corrupt, modified_at, read};
 use crate::files::ShardFiles;
@@ -30,7 +31,7 @@ pub(crate) fn open(directories: &InfluxDbDirectories) -> Result<Dataset, Error> 
     let meta_file = fs::metadata(&meta_path).map_err(Error::read(&meta_path))?;
     let mut dataset = find_dataset(&meta_path, meta_db, modified_at(&meta_file), data, wal)?;
     let bolt = meta.with_file_name(BOLT_NAME);
-    if bolt.exists() {
+    if is_visible(&bolt) {
         dataset.warnings.push(format!(
             "{} belongs to InfluxDB 2: if this server was upgraded, points written since then are not read, so give that file as the source",
             bolt.display()
@@ -140,7 +141,7 @@ fn find_unread(data: &Path, meta: &MetaDb) -> Result<Vec<UnreadPath>, Error> {
     let mut unread = Vec::new();
     for database in list_directory(data)? {
         // If the data directory is a volume of its own, a node's directories lie among the databases.
-        if database.path.join("meta/CURRENT").exists() {
+        if is_visible(database.path.join("meta/CURRENT")) {
             continue;
         }
 

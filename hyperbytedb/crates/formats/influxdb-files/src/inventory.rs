@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 use influxdb_conf::InfluxDbDirectories;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use walkdir::WalkDir;
 
 use crate::{Error, InfluxSource};
 
@@ -52,7 +53,7 @@ impl Inventory {
     fn list(metadata: PathBuf, directories: [PathBuf; 2]) -> Self {
         let mut files = BTreeMap::new();
         for directory in &directories {
-            visit_files(directory, FILE_DEPTH, &mut |path, size| {
+            visit_files(directory, &mut |path, size| {
                 if let Ok(size @ 1..) = size {
                     files.insert(path.to_string_lossy().into_owned(), size);
                 }
@@ -179,7 +180,7 @@ impl Inventory {
 
         let mut failure = None;
         for directory in &self.directories {
-            visit_files(directory, FILE_DEPTH, &mut |path, size| {
+            visit_files(directory, &mut |path, size| {
                 if let Err(error) = size.and_then(|_| File::open(path)) {
                     failure.get_or_insert(Error::read(path)(error));
                 }
@@ -189,33 +190,37 @@ impl Inventory {
     }
 }
 
-/// Calls `visit` with the size of each file of InfluxDB's that lies `depth` levels below `path`, and with each error.
-fn visit_files(path: &Path, depth: usize, visit: &mut dyn FnMut(&Path, io::Result<u64>)) {
-    let result = if depth == 0 {
-        visit_file(path, visit)
-    } else {
-        visit_directory(path, depth, visit)
-    };
+/// Calls `visit` with the size of each file of InfluxDB's below a directory, and with each error.
+fn visit_files(directory: &Path, visit: &mut dyn FnMut(&Path, io::Result<u64>)) {
+    let entries = WalkDir::new(directory)
+        .follow_links(true)
+        .max_depth(FILE_DEPTH)
+        .into_iter()
+        .filter_entry(|entry| entry.file_name() != "lost+found");
 
-    if let Err(error) = result
-        && !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
-    {
-        visit(path, Err(error));
-    }
-}
+    for entry in entries {
+        let (path, result) = match entry {
+            Ok(entry) if entry.depth() < FILE_DEPTH => continue,
+            Ok(entry) => (entry.path().to_path_buf(), visit_file(entry.path(), visit)),
+            Err(error) => {
+                let path = error.path().unwrap_or(directory).to_path_buf();
+                let result = if error.depth() == FILE_DEPTH {
+                    // A broken link matters only if its name is that of a file with points.
+                    visit_file(&path, visit)
+                } else {
+                    // A link that forms a circle is no I/O error, and hides no file.
+                    error.into_io_error().map_or(Ok(()), Err)
+                };
+                (path, result)
+            }
+        };
 
-fn visit_directory(
-    path: &Path,
-    depth: usize,
-    visit: &mut dyn FnMut(&Path, io::Result<u64>),
-) -> io::Result<()> {
-    for entry in fs::read_dir(path)? {
-        let entry = entry?;
-        if entry.file_name() != "lost+found" {
-            visit_files(&entry.path(), depth - 1, visit);
+        if let Err(error) = result
+            && !matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory)
+        {
+            visit(&path, Err(error));
         }
     }
-    Ok(())
 }
 
 fn visit_file(path: &Path, visit: &mut dyn FnMut(&Path, io::Result<u64>)) -> io::Result<()> {
@@ -239,8 +244,7 @@ fn hash(path: &Path) -> io::Result<String> {
         hasher.update(&buffer[..length]);
     }
 
-    let digest = hasher.finalize();
-    Ok(digest.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(hasher.finalize()))
 }
 
 #[cfg(test)]

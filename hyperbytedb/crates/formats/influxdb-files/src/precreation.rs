@@ -5,11 +5,13 @@
 //! writes. Nothing records that a group was precreated. So a shard without files counts as never written only if all
 //! the evidence is consistent with precreation.
 
+use points::calendar::MINUTE_NS;
+
 use crate::schema::ShardMeta;
 
 /// The default of InfluxDB's `[shard-precreation] advance-period`, in nanoseconds. If a server used a longer period,
 /// some of its precreated shards are not recognized as such.
-const ADVANCE_PERIOD: i64 = 30 * 60 * 1_000_000_000;
+const ADVANCE_PERIOD: i64 = 30 * MINUTE_NS;
 
 /// The activity of a retention policy, as its files show it. Times are in nanoseconds since 1970.
 #[derive(Debug, Clone, Copy)]

@@ -164,7 +164,7 @@ fn discover_config(path: &Path, directories: &[PathBuf]) -> Option<InfluxConfig>
     files.find_map(|file| InfluxConfig::read_for(&file, directories).ok())
 }
 
-/// `None` if nothing is at the path. Unlike `Path::exists`, it does not treat a permission error as absence.
+/// `None` if nothing is at the path. A permission error does not count as absence.
 pub(crate) fn metadata(path: &Path) -> Result<Option<fs::Metadata>, Error> {
     match fs::metadata(path) {
         Ok(metadata) => Ok(Some(metadata)),

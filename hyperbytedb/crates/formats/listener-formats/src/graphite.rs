@@ -16,6 +16,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use memchr::memchr_iter;
+use points::calendar::SECOND_NS;
 use thiserror::Error;
 
 pub use entry::TemplateError;
@@ -25,11 +26,8 @@ use template::{ResolvedName, TemplateSet};
 use crate::builder::PointError;
 use crate::{BatchBuilder, InputErrorKind, ParseReport, Parser};
 
-const NANOS_PER_SECOND: i64 = 1_000_000_000;
-
 /// The accepted times: from the start of 1901-12-13 to the start of 2038-01-19.
-const TIME_RANGE_NS: RangeInclusive<i64> =
-    -2_147_558_400 * NANOS_PER_SECOND..=2_147_472_000 * NANOS_PER_SECOND;
+const TIME_RANGE_NS: RangeInclusive<i64> = -2_147_558_400 * SECOND_NS..=2_147_472_000 * SECOND_NS;
 
 /// An error message quotes at most this many bytes of a line.
 const MAX_QUOTED_BYTES: usize = 200;
@@ -162,7 +160,7 @@ fn parse_time(seconds: &str, now_ns: i64) -> Result<i64, LineError> {
     }
     // This is InfluxDB's arithmetic, so that the same line gives the same nanosecond. It turns -2.25 into -1.25.
     let fraction_ns = ((seconds - seconds.floor()) * 1e9) as i64;
-    let whole_ns = (seconds as i64).saturating_mul(NANOS_PER_SECOND);
+    let whole_ns = (seconds as i64).saturating_mul(SECOND_NS);
     Some(whole_ns.saturating_add(fraction_ns))
         .filter(|time_ns| !seconds.is_nan() && TIME_RANGE_NS.contains(time_ns))
         .ok_or(LineError::TimeOutOfRange)

@@ -2,8 +2,10 @@
 
 use chrono::{DateTime, SecondsFormat};
 
+/// A second in nanoseconds.
+pub const SECOND_NS: i64 = 1_000_000_000;
 /// A minute in nanoseconds.
-pub const MINUTE_NS: i64 = 60_000_000_000;
+pub const MINUTE_NS: i64 = 60 * SECOND_NS;
 /// An hour in nanoseconds.
 pub const HOUR_NS: i64 = 60 * MINUTE_NS;
 /// A day of UTC in nanoseconds.

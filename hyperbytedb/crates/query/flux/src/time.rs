@@ -7,13 +7,12 @@
 use std::fmt;
 
 use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime};
+pub(crate) use points::calendar::{DAY_NS, SECOND_NS};
 use time_zones::{ClockOffset, Zone};
 
 use crate::error::{Error, Result};
 use crate::value::{Record, Value};
 
-pub(crate) const SECOND_NS: i64 = 1_000_000_000;
-pub(crate) const DAY_NS: i64 = 86_400 * SECOND_NS;
 /// 30.4375 days, a twelfth of the mean year.
 const MONTH_NS: i64 = DAY_NS / 16 * 487;
 

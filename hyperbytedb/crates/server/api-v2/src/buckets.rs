@@ -8,11 +8,13 @@
 
 use api_types::{BucketBody, BucketList, LabelList, Links, RetentionRule, RuleType};
 use auth::Identity;
+use plumbing::shell::shell_flag;
+use points::calendar::SECOND_NS;
 use services::organization::{new_bucket, split_bucket_name};
 use services::statements::rename_database;
 use storage::{
     Action, Bucket, BucketLabel, DatabasePin, NewBucket, OrganizationChange, OrganizationError,
-    PolicyChange, ResourceId, ResourceType, Schema, SchemaChange, shell_flag,
+    PolicyChange, ResourceId, ResourceType, Schema, SchemaChange,
 };
 
 use crate::organization::check_organization_parameters;
@@ -21,8 +23,6 @@ use crate::{
     ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page, check_organization, format_time,
 };
 
-const NS_PER_SECOND: i64 = 1_000_000_000;
-
 /// The durations that a rule sets.
 ///
 /// # Errors
@@ -30,7 +30,7 @@ const NS_PER_SECOND: i64 = 1_000_000_000;
 pub fn rule_options(rule: &RetentionRule) -> Result<PolicyChange, ApiError> {
     let nanoseconds = |member: &str, seconds: Option<i64>| {
         let convert = |seconds: i64| {
-            let duration = seconds.checked_mul(NS_PER_SECOND).filter(|ns| *ns >= 0);
+            let duration = seconds.checked_mul(SECOND_NS).filter(|ns| *ns >= 0);
             duration
                 .ok_or_else(|| ApiError::invalid(format!("{member} is out of range: {seconds}")))
         };
@@ -77,8 +77,8 @@ pub(crate) fn bucket_json(bucket: &Bucket<'_>, schema: &Schema) -> api_types::Bu
         description: bucket.description().to_string(),
         retention_rules: vec![RetentionRule {
             kind: RuleType::Expire,
-            every_seconds: Some(bucket.policy.duration_ns / NS_PER_SECOND),
-            shard_group_duration_seconds: Some(bucket.policy.shard_duration_ns / NS_PER_SECOND),
+            every_seconds: Some(bucket.policy.duration_ns / SECOND_NS),
+            shard_group_duration_seconds: Some(bucket.policy.shard_duration_ns / SECOND_NS),
         }],
         // The time of a change is not stored, but clients fail without this member.
         updated_at: created_at.clone(),

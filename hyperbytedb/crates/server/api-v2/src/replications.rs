@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 
 use api_types::{StreamBody, StreamList};
 use auth::generate_id;
+use points::calendar::SECOND_NS;
 use storage::{
     OrganizationError, RemoteBucket, ResourceId, Stream, StreamChange, StreamDefinition,
 };
@@ -20,8 +21,6 @@ use crate::{ApiError, ApiRequest, ApiResponse, Management, check_organization, p
 const MIN_QUEUE_BYTES: u64 = 33_554_430;
 const AGE_SECONDS: RangeInclusive<i64> = 60..=5_184_000;
 const DEFAULT_AGE_SECONDS: i64 = 604_800;
-
-const SECOND_NS: i64 = 1_000_000_000;
 
 /// A name takes precedence over an id.
 fn remote_bucket(body: &StreamBody) -> Result<Option<RemoteBucket>, ApiError> {

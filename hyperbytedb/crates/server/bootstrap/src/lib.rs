@@ -30,6 +30,7 @@ use auth::Authenticator;
 use config::influxdb2::INIT_PREFIX;
 use influxql::ast::Statement;
 use observability::secrets::redact_urls_in;
+use plumbing::files::is_visible;
 use query::error::QueryError;
 use query::kind::{StatementExecutor, statement_kind};
 use replication::{Cluster, ReplicationError, SchemaChanger};
@@ -166,7 +167,7 @@ pub struct FirstStart {
 /// Returns true if the first start of the standalone node with this catalog has begun, but has not ended.
 #[must_use]
 pub fn is_first_start_incomplete(meta_dir: &Path) -> bool {
-    meta_dir.join(ATTEMPT_FILE).exists()
+    is_visible(meta_dir.join(ATTEMPT_FILE))
 }
 
 /// An empty variable counts as not set, since Compose passes on those that have no value.
@@ -244,7 +245,10 @@ impl FirstStart {
         script_port: u16,
     ) -> Result<()> {
         let attempt_file = meta_dir.join(ATTEMPT_FILE);
-        if attempt_file.exists() {
+        if attempt_file
+            .try_exists()
+            .map_err(FirstStartError::io(&attempt_file))?
+        {
             tracing::warn!("the first start was not completed; removing what it created");
             let origin = "undoing the incomplete first start";
             run_statements(service, origin, &drop_everything(engine)).await?;

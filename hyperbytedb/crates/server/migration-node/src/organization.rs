@@ -6,6 +6,7 @@ use std::collections::{HashMap, HashSet};
 use migration_protocol::{
     MONITORING_BUCKET, MONITORING_BUCKET_ID, SourceBucket, SourceTask, SyncRequest, is_older,
 };
+use points::calendar::WEEK_NS;
 use storage::migration::{Migration, Ownership};
 use storage::{
     Bucket, BucketLabel, Mapping, NewBucket, OrganizationChange, OrganizationProfile,
@@ -16,7 +17,7 @@ use storage::{
 use super::SchemaPlan;
 
 /// As in InfluxDB, seven days.
-const MONITORING_RETENTION_NS: i64 = 7 * 24 * 3600 * 1_000_000_000;
+const MONITORING_RETENTION_NS: i64 = WEEK_NS;
 
 /// # Errors
 /// When no migration is open.

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, SecondsFormat};
 use migration_protocol::{SyncRequest, is_older, shard_id};
-use storage::{Schema, shell_flag};
+use plumbing::shell::shell_flag;
+use storage::Schema;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SourceError {

@@ -54,7 +54,7 @@ fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status
         index: position.index,
         term: position.term,
         leader: position.leader,
-        request_id: hex(&entry.request_id),
+        request_id: hex::encode(&entry.request_id),
         version: Version(entry.version),
         content,
         pins,
@@ -119,8 +119,8 @@ fn decode_payload(engine: &Engine, payload: Option<Payload>) -> Result<DecodedPa
     };
     Ok(match change.kind {
         Some(Kind::SetClusterId(set)) => {
-            let replaces = (!set.replaces.is_empty()).then(|| hex(&set.replaces));
-            let id = hex(&set.cluster_id);
+            let replaces = (!set.replaces.is_empty()).then(|| hex::encode(&set.replaces));
+            let id = hex::encode(&set.cluster_id);
             Ok(RaftEntryContent::ClusterId { id, replaces })
         }
         Some(Kind::SetMembers(set)) => {
@@ -147,15 +147,6 @@ fn dropped_name(content: &RaftEntryContent) -> Option<String> {
         })) => dropped_name(&RaftEntryContent::Change(SchemaChange::clone(change))),
         _ => None,
     }
-}
-
-pub(crate) fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write;
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        // Writing to a string cannot fail.
-        let _written = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 #[cfg(test)]

@@ -16,7 +16,6 @@ use storage::{
 };
 
 use super::alter_message::encode_pin;
-use super::apply::hex;
 use super::change_message::encode_change;
 use super::cluster::Cluster;
 use super::error::ReplicationError;
@@ -283,7 +282,7 @@ impl Cluster {
         match response.result {
             Some(result) if !result.code.is_empty() => {
                 // The replicator's code is the same for every rejection, but this node has applied the change too.
-                let rejection = self.engine.rejection(&hex(&request_id));
+                let rejection = self.engine.rejection(&hex::encode(request_id));
                 let kind = rejection.and_then(|rejection| ConflictKind::from_code(&rejection.code));
                 Err(match kind {
                     Some(kind) => ReplicationError::Conflict(kind, result.message),

@@ -136,7 +136,7 @@ fn bind_unix(path: &Path) -> Result<UnixListener, ReplicationServerError> {
     if let Some(directory) = path.parent() {
         std::fs::create_dir_all(directory).map_err(io_error)?;
     }
-    if path.exists() {
+    if path.try_exists().map_err(io_error)? {
         if StdUnixStream::connect(path).is_ok() {
             return Err(listen_error(
                 "another process is listening on it".to_string(),

@@ -27,7 +27,7 @@ const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The log ends when the engine exits, unless the program is a wrapper whose child keeps the pipe open.
 const LOG_END_TIMEOUT: Duration = Duration::from_secs(5);
 const LOG_LINE_BYTES_MAX: u64 = 4096;
-/// Only tests set this; see [`Start::ignore_costs`].
+/// Only a build for tests reads this; see [`Start::ignore_costs`].
 const IGNORE_COSTS_VARIABLE: &str = "HYPERBYTEDB_TEST_SQL_IGNORES_COSTS";
 
 /// The limits of each engine process.
@@ -135,7 +135,8 @@ impl EngineProcess {
             spill_bytes_max: limits.spill_bytes_max,
             threads: limits.threads,
             skip_statement_checks: false,
-            ignore_costs: std::env::var_os(IGNORE_COSTS_VARIABLE).is_some(),
+            ignore_costs: cfg!(feature = "test-hooks")
+                && std::env::var_os(IGNORE_COSTS_VARIABLE).is_some(),
             zone_rules: Zone::all()
                 .map(|zone| (zone.name().to_string(), zone.tzif().into()))
                 .collect(),

@@ -1,5 +1,6 @@
 //! Decides when a stream gives up expired points, and counts them. The storage engine removes no unsent point before that.
 
+use points::calendar::SECOND_NS;
 use storage::{
     Engine, Policy, SeenRetention, StorageError, Stream, StreamProgress, StreamReader, TimeSpan,
     Unsent,
@@ -7,7 +8,6 @@ use storage::{
 
 use crate::{StreamService, repeated_values};
 
-const SECOND_NS: i64 = 1_000_000_000;
 /// Counting expired points reads them, so it is done in steps of at least this many nanoseconds.
 const EXPIRY_STEP_NS: i64 = 10 * SECOND_NS;
 /// Replaces the maximum age while a disk is low. Retention itself waits longer, and a stream that keeps up loses nothing.

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use change_log::Actor;
 use http_common::write_response::WriteOutcome;
+use plumbing::backoff::Backoff;
 use storage::{
     Engine, Refusals, RefusedSpans, Remote, SchemaChange, StorageError, Stream, StreamChange,
     StreamPass, StreamPosition, StreamProgress, StreamReader, TimeSpan, Unsent, Version,
@@ -99,8 +100,7 @@ pub(crate) struct Sender {
     repeat: Reading,
     outbox: Outbox,
     link: Link,
-    /// The pause after the next failure.
-    backoff: Duration,
+    backoff: Backoff,
     /// After a long downtime, the points get one chance: their age counts from the first failure or finished pass on.
     expiry_reasons: ExpiryReasons,
 }
@@ -143,7 +143,7 @@ impl Sender {
             progress,
             cursor,
             outbox: Outbox::default(),
-            backoff: PASS_INTERVAL,
+            backoff: Backoff::new(PASS_INTERVAL, MAX_BACKOFF),
             expiry_reasons: ExpiryReasons::LowDiskOnly,
         }
     }
@@ -187,7 +187,7 @@ impl Sender {
 
         let failure = match outcome {
             Ok(has_more) => {
-                self.backoff = PASS_INTERVAL;
+                self.backoff.reset();
                 return if has_more {
                     Duration::ZERO
                 } else {
@@ -204,9 +204,7 @@ impl Sender {
             return pause.clamp(PASS_INTERVAL, MAX_RETRY_AFTER);
         }
 
-        let pause = self.backoff;
-        self.backoff = (pause * 2).min(MAX_BACKOFF);
-        pause
+        self.backoff.next_pause()
     }
 
     fn unsent_bytes(&self, cursor: Version) -> u64 {
@@ -387,7 +385,7 @@ impl Sender {
         statistics.sent.add(counts.sent);
         statistics.refused.add(counts.refused);
         if counts.sent > 0 {
-            self.backoff = PASS_INTERVAL;
+            self.backoff.reset();
         }
         if counts.refused > 0 {
             self.add_refusals(counts.refused, counts.reason, counts.spans);

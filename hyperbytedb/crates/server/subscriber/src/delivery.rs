@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use http_common::client::HttpClientError;
 use http_common::size_limit::RequestSizeLimit;
 use parking_lot::Mutex;
+use plumbing::backoff::Backoff;
 
 use super::backlog::{BacklogChunk, BacklogCursor};
 use super::balancer::DestinationBalancer;
@@ -35,7 +36,7 @@ pub struct DeliveryTask {
 impl DeliveryTask {
     /// Runs until the cursor is closed and its points are delivered or given up.
     pub async fn run(mut self) {
-        let mut backoff = MIN_BACKOFF;
+        let mut backoff = Backoff::new(MIN_BACKOFF, MAX_BACKOFF);
         let mut final_failures = 0;
         let mut size_limit = RequestSizeLimit::default();
         while self.cursor.wait().await {
@@ -44,7 +45,7 @@ impl DeliveryTask {
             let Some(chunk) = chunk else { continue };
             let is_final = self.cursor.is_closed();
             let Err(error) = self.deliver(chunk, &mut size_limit).await else {
-                backoff = MIN_BACKOFF;
+                backoff.reset();
                 final_failures = 0;
                 continue;
             };
@@ -60,8 +61,8 @@ impl DeliveryTask {
                 }
                 tokio::time::sleep(MIN_BACKOFF).await;
             } else {
-                let _elapsed = tokio::time::timeout(backoff, self.cursor.closed()).await;
-                backoff = (backoff * 2).min(MAX_BACKOFF);
+                let _elapsed =
+                    tokio::time::timeout(backoff.next_pause(), self.cursor.closed()).await;
             }
         }
     }

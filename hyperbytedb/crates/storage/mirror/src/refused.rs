@@ -3,6 +3,8 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use plumbing::backoff::Backoff;
+
 /// The delay doubles with each refusal. The longest one is how long a raised quota may go unnoticed.
 const FIRST_DELAY: Duration = Duration::from_secs(5);
 const MAX_DELAY: Duration = Duration::from_secs(300);
@@ -14,18 +16,20 @@ pub struct RefusedUploads(HashMap<String, RefusedUpload>);
 #[derive(Debug)]
 struct RefusedUpload {
     error: String,
-    time: Instant,
-    delay: Duration,
+    next_attempt: Instant,
+    backoff: Backoff,
 }
 
 impl RefusedUploads {
     pub fn record(&mut self, path: &str, error: String, now: Instant) {
         let previous = self.0.get(path);
-        let delay = previous.map_or(FIRST_DELAY, |refused| (refused.delay * 2).min(MAX_DELAY));
+        let mut backoff = previous.map_or(Backoff::new(FIRST_DELAY, MAX_DELAY), |refused| {
+            refused.backoff
+        });
         let refused = RefusedUpload {
             error,
-            time: now,
-            delay,
+            next_attempt: now + backoff.next_pause(),
+            backoff,
         };
         self.0.insert(path.to_string(), refused);
     }
@@ -34,7 +38,7 @@ impl RefusedUploads {
     pub fn postponed(&self, path: &str, now: Instant) -> Option<&str> {
         self.0
             .get(path)
-            .filter(|refused| now < refused.time + refused.delay)
+            .filter(|refused| now < refused.next_attempt)
             .map(|refused| refused.error.as_str())
     }
 

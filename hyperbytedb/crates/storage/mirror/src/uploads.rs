@@ -9,9 +9,10 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
+use plumbing::files::{AfterPowerCut, replace_file};
 use s3::{Bucket, BucketError};
 
 use super::FILES_PREFIX;
@@ -102,8 +103,9 @@ impl UploadJournal {
             .iter()
             .flat_map(|key| [key.as_str(), "\n"])
             .collect();
-        let temporary = self.path.with_extension("new");
-        let result = fs::write(&temporary, lines).and_then(|()| fs::rename(temporary, &self.path));
+        let result = replace_file(&self.path, AfterPowerCut::OldOrNew, |file| {
+            file.write_all(lines.as_bytes())
+        });
         if let Err(error) = result {
             tracing::warn!(%error, "cannot write {}", self.path.display());
         }

@@ -11,7 +11,7 @@ use arrow_schema::ArrowError;
 use crate::disk::DiskFull;
 
 pub use self::correction::CorrectionError;
-pub use self::loss::{Loss, shell_flag};
+pub use self::loss::Loss;
 pub(crate) use self::repair::repair_command;
 pub use self::repair::{
     RepairSource, advise_config_file, config_flag, damaged_file_advice, merge_command,

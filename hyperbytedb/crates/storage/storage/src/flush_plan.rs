@@ -5,6 +5,7 @@ mod split;
 use std::sync::atomic::Ordering;
 
 use points::TimeSpan;
+use points::calendar::DAY_NS;
 
 pub(crate) use self::split::SplitRules;
 use crate::disk::{DiskFull, INODES_FOR_START, INODES_FOR_WRITES};
@@ -13,7 +14,7 @@ use crate::table::Table;
 
 /// Partitions within this distance of the current time are still expected to receive points. Future ones are included
 /// because client clocks may run fast.
-const ACTIVE_WINDOW_NS: i64 = 24 * 3_600_000_000_000;
+const ACTIVE_WINDOW_NS: i64 = DAY_NS;
 
 /// The flush of a table seldom takes more inodes. If it does and fails for that, they are counted.
 const AMPLE_INODES_PER_TABLE: u64 = 16;

@@ -11,6 +11,9 @@
 //! Its clocks, its access to a bucket and the hooks for fault injection come from an [`Environment`], which tests
 //! replace.
 
+// Tests may use `Path::exists`.
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 mod anti_entropy;
 pub mod backup;
 mod ballast;
@@ -119,7 +122,7 @@ pub use engine::{
 pub use error::{
     CorrectionError, Loss, MigrationError, OrganizationError, RepairSource, Result, StorageError,
     TaskRefusal, advise_config_file, config_flag, damaged_file_advice, merge_command,
-    recover_command, set_aside_command, shell_flag,
+    recover_command, set_aside_command,
 };
 pub use files::{
     FileHandle, PendingBytes, RemoteStore, encode_name, is_data_file_name, is_day_name,

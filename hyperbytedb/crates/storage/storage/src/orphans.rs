@@ -22,6 +22,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use crossbeam_channel::Sender;
+use plumbing::files::may_exist;
 
 pub(crate) use self::evidence::Evidence;
 use self::name::{COPY_SUFFIX, KEPT_SUFFIX, is_finished_data_file, rename};
@@ -223,7 +224,7 @@ pub(crate) fn kept_warning(state: &EngineState) -> Option<String> {
         .collect();
     if !sample
         .iter()
-        .all(|path| state.data_files.store().path(path).exists())
+        .all(|path| may_exist(state.data_files.store().path(path)))
     {
         forget_removed(state);
     }
@@ -284,7 +285,7 @@ fn forget_removed(state: &EngineState) {
     let listed = state.inventory.orphans.lock().clone();
     let removed: foldhash::HashSet<&str> = listed
         .paths()
-        .filter(|path| !store.path(path).exists())
+        .filter(|path| !may_exist(store.path(path)))
         .collect();
 
     let mut orphans = state.inventory.orphans.lock();

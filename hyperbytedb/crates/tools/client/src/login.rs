@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{LazyLock, Once};
 
+use rustix::system::uname;
 use serde::{Deserialize, Serialize};
 use url::Url;
 
@@ -197,8 +198,7 @@ impl LoadedLogin {
 
     /// Returns true if the login reaches the node of a local `url` under another name or with TLS.
     fn replaces(&self, url: &Url) -> bool {
-        let is_local = is_localhost(&self.url)
-            || self.stored.machine.is_some() && self.stored.machine == machine_name();
+        let is_local = is_localhost(&self.url) || self.stored.machine == Some(machine_name());
         let loses_tls = url.scheme() == "https" && self.url.scheme() != "https";
 
         is_local
@@ -227,9 +227,8 @@ pub fn is_localhost(url: &Url) -> bool {
 
 /// Tells apart the machines that share a home directory.
 #[must_use]
-pub fn machine_name() -> Option<String> {
-    let name = fs::read_to_string("/proc/sys/kernel/hostname").ok()?;
-    Some(name.trim_end().to_string())
+pub fn machine_name() -> String {
+    uname().nodename().to_string_lossy().into_owned()
 }
 
 #[cfg(test)]
@@ -267,7 +266,7 @@ mod tests {
         for (url, machine, expected) in [
             ("http://localhost:8086", None, true),
             ("https://127.0.0.1:8086", None, true),
-            ("https://db1:8086", machine_name(), true),
+            ("https://db1:8086", Some(machine_name()), true),
             ("https://db1:8086", None, false),
             ("http://127.0.0.2:8086", None, false),
             ("http://localhost:9000", None, false),
@@ -287,7 +286,7 @@ mod tests {
             ("http://localhost:8086", None, false),
             ("https://localhost:9000", None, false),
             ("https://db1:8086", None, false),
-            ("https://db1:8086", machine_name(), true),
+            ("https://db1:8086", Some(machine_name()), true),
             (
                 "https://db1:8086",
                 Some("another machine".to_string()),

@@ -8,9 +8,11 @@ use std::sync::OnceLock;
 
 use chrono::{DateTime, SecondsFormat};
 use config::ConfigError;
-pub use daemon::shell::shell_quote;
+use console::{Alignment, measure_text_width, pad_str, truncate_str};
+use indicatif::HumanBytes;
 use influxql::{TIME_MAX, TIME_MIN};
 use observability::secrets::redact_urls_in;
+pub use plumbing::shell::shell_quote;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -206,15 +208,18 @@ pub fn format_table(rows: &[Vec<String>]) -> String {
     let column_count = rows.iter().map(Vec::len).max().unwrap_or(0);
     let width = |index: usize| {
         let cells = rows.iter().filter_map(|row| row.get(index));
-        cells.map(|cell| cell.chars().count()).max().unwrap_or(0)
+        cells
+            .map(|cell| measure_text_width(cell))
+            .max()
+            .unwrap_or(0)
     };
     let widths: Vec<usize> = (0..column_count).map(width).collect();
     let mut text = String::new();
     for row in &rows {
-        let cells = row.iter().zip(&widths);
-        // A width in a format string panics above 65,535.
-        let padding = |cell: &str, width: usize| " ".repeat(width - cell.chars().count());
-        let cells = cells.map(|(cell, width)| format!("{cell}{}", padding(cell, *width)));
+        let cells = row
+            .iter()
+            .zip(&widths)
+            .map(|(cell, width)| pad_str(cell, *width, Alignment::Left, None));
         let line = cells.collect::<Vec<_>>().join("  ");
         text.push_str(line.trim_end());
         text.push('\n');
@@ -225,37 +230,14 @@ pub fn format_table(rows: &[Vec<String>]) -> String {
 /// Truncates lines to the width of a terminal and ends them with `…`.
 #[must_use]
 pub fn truncate_lines(text: &str, width: usize) -> String {
-    let mut out = String::with_capacity(text.len());
-    for line in text.lines() {
-        match line.char_indices().nth(width) {
-            None => out.push_str(line),
-            Some(_) => {
-                let prefix = line.chars().take(width.saturating_sub(1));
-                out.extend(prefix);
-                out.push('…');
-            }
-        }
-        out.push('\n');
-    }
-    out
+    text.lines()
+        .map(|line| format!("{}\n", truncate_str(line, width, "…")))
+        .collect()
 }
 
 /// Formats a size for display.
 pub fn format_bytes(bytes: u64) -> String {
-    let mut size = bytes as f64;
-    let mut units = ["B", "KiB", "MiB", "GiB", "TiB"].into_iter();
-    let mut unit = units.next().unwrap_or_default();
-    for next in units {
-        if size < 1024.0 {
-            break;
-        }
-        size /= 1024.0;
-        unit = next;
-    }
-    match unit {
-        "B" => format!("{bytes} B"),
-        _ => format!("{size:.1} {unit}"),
-    }
+    HumanBytes(bytes).to_string()
 }
 
 /// Formats a count with its noun.
@@ -295,6 +277,13 @@ mod tests {
     }
 
     #[test]
+    fn chinese_character_counts_as_two_columns() {
+        let rows = ["温度", "abc"].map(|name| vec![name.to_string(), "1".to_string()]);
+        assert_eq!(format_table(&rows), "温度  1\nabc   1\n");
+        assert_eq!(truncate_lines("温度计", 5), "温度…\n");
+    }
+
+    #[test]
     fn long_lines_are_truncated() {
         assert_eq!(truncate_lines("äbc\näbcd\n\n", 3), "äbc\näb…\n\n");
     }
@@ -302,8 +291,8 @@ mod tests {
     #[test]
     fn sizes_times_and_counts_are_human_readable() {
         assert_eq!(format_bytes(1023), "1023 B");
-        assert_eq!(format_bytes(1536), "1.5 KiB");
-        assert_eq!(format_bytes(5 << 40), "5.0 TiB");
+        assert_eq!(format_bytes(1536), "1.50 KiB");
+        assert_eq!(format_bytes(5 << 40), "5.00 TiB");
         assert_eq!(
             format_time(1_600_000_000_000_000_000),
             "2020-09-13T12:26:40Z"

@@ -7,6 +7,7 @@ use std::path::Path;
 
 use certificates::PemContents;
 use config::{Config, Storage};
+use plumbing::files::is_visible;
 use rustix::fs::{Access, access, statvfs};
 use rustix::io::Errno;
 use rustix::process::{getegid, geteuid};
@@ -104,7 +105,7 @@ pub fn check_write_access(config: &Config) -> Result<(), String> {
 pub fn read_only_warnings(config: &Config) -> Vec<String> {
     let warning = |(key, directory): (&str, &str)| {
         let absolute = std::path::absolute(directory).ok()?;
-        let nearest_existing = absolute.ancestors().find(|ancestor| ancestor.exists())?;
+        let nearest_existing = absolute.ancestors().find(|ancestor| is_visible(ancestor))?;
         if access(nearest_existing, Access::WRITE_OK) != Err(Errno::ROFS) {
             return None;
         }
@@ -151,7 +152,7 @@ fn describe_permission_error(
 /// Writes a test file to a directory, or to its closest existing parent.
 fn test_write(directory: &Path, min_free_bytes: u64) -> Result<(), String> {
     let absolute = std::path::absolute(directory).map_err(|error| error.to_string())?;
-    let nearest_existing = absolute.ancestors().find(|ancestor| ancestor.exists());
+    let nearest_existing = absolute.ancestors().find(|ancestor| is_visible(ancestor));
     let nearest_existing =
         nearest_existing.ok_or_else(|| format!("cannot create {}", directory.display()))?;
     let write_result = tempfile::tempfile_in(nearest_existing).and_then(|mut file| {

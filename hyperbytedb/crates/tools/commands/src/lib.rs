@@ -1,5 +1,8 @@
 //! The subcommands that operate a node, one module each. `import`, `migrate` and `correct` have crates of their own.
 
+// Tests may use `Path::exists`.
+#![cfg_attr(test, allow(clippy::disallowed_methods))]
+
 pub mod backup;
 pub mod chart;
 pub mod check;

@@ -37,7 +37,7 @@ impl LineEditor {
             if let Some(directory) = path.parent() {
                 fs::create_dir_all(directory)?;
             }
-            if path.exists() {
+            if path.try_exists()? {
                 editor.load_history(path)?;
             }
             Ok(())

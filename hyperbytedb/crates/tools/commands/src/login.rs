@@ -15,6 +15,7 @@ use client::output::{CommandError, print, report_outcome, warn};
 use client::retry::Repetition;
 use client::server_url::{DEFAULT_URL, parse_database_url};
 use hyper::Method;
+use plumbing::files::is_visible;
 use serde::Deserialize;
 use tempfile::NamedTempFile;
 use url::Url;
@@ -133,7 +134,7 @@ fn log_in(command: &LoginCommand, config: Option<&Path>) -> Result<(), CommandEr
         format!("{url}, which requires no authentication")
     };
 
-    let machine = login::machine_name().filter(|_| is_also_on_localhost(&anonymous));
+    let machine = is_also_on_localhost(&anonymous).then(login::machine_name);
     save(
         &StoredLogin {
             url,
@@ -173,7 +174,7 @@ impl LoginCommand {
         let saved_ca = login::previous()
             .filter(|previous| previous.url == address)
             .and_then(|previous| previous.ca.clone())
-            .filter(|path| path.exists());
+            .filter(|path| is_visible(path));
         Ok((address, ca.or(saved_ca)))
     }
 

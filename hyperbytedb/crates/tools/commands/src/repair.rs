@@ -11,7 +11,8 @@ use clap::Args;
 use client::connection::Connection;
 use client::output::{CommandError, PartialFailure, format_count, print, report_outcome, warn};
 use config::Config;
-use storage::{DamagedFile, config_flag, shell_flag};
+use plumbing::shell::shell_flag;
+use storage::{DamagedFile, config_flag};
 
 use self::backups::{Backups, MergeSource, UnreadCopies};
 use self::node::Node;

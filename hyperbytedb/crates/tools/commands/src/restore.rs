@@ -20,8 +20,8 @@ use client::connection::Connection;
 use client::output::{CommandError, fail, report_outcome};
 use config::Config;
 use influxdb_files::{FindOptions, InfluxSource};
+use plumbing::shell::shell_flag;
 use storage::backup::Manifest;
-use storage::shell_flag;
 
 use self::directories::NoPoints;
 pub(crate) use self::fetch::{OnDamage, describe_rows};

@@ -438,11 +438,11 @@ impl ImportCommand {
         }
 
         let is_csv = match text.format {
-            FileFormat::Unsupported(unsupported) => {
-                return Err(input.error(format!(
-                    "the input is {}: {}",
-                    unsupported.name, unsupported.advice
-                )));
+            FileFormat::Unsupported => {
+                return Err(input.error(
+                    "the input has a format that cannot be imported. Unpack it, or convert it to line protocol, CSV, .xlsx \
+                     without a password, Parquet or Arrow. If it is text in UTF-16, add --encoding utf-16le",
+                ));
             }
             FileFormat::Workbook => {
                 return Err(input.error("the input is a workbook; use `hyperbytedb import`"));

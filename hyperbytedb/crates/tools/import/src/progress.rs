@@ -1,10 +1,11 @@
 //! Saves the progress of an import next to its file.
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 
 use flate2::Crc;
+use plumbing::files::{AfterPowerCut, replace_file};
 use serde::{Deserialize, Serialize};
 
 const FINGERPRINT_BYTES: u64 = 64 << 10;
@@ -177,8 +178,6 @@ impl ProgressFile {
     /// # Errors
     /// When the progress file cannot be written.
     pub fn save(&mut self, checkpoint: Checkpoint) -> io::Result<()> {
-        let mut temporary_path = self.path.clone();
-        temporary_path.as_mut_os_string().push(".new");
         let saved = SavedProgress {
             fingerprint: self.fingerprint.clone(),
             database_option: self.database_option.clone(),
@@ -188,8 +187,10 @@ impl ProgressFile {
                 ..checkpoint
             },
         };
-        fs::write(&temporary_path, serde_json::to_vec(&saved)?)?;
-        fs::rename(temporary_path, &self.path)
+        let json = serde_json::to_vec(&saved)?;
+        replace_file(&self.path, AfterPowerCut::OldOrNew, |file| {
+            file.write_all(&json)
+        })
     }
 
     /// Removes the progress file after a complete import.

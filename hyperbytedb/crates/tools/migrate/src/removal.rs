@@ -14,6 +14,7 @@ use client::connection::{ConnectionError, HttpResponse, HttpSession};
 use client::output::{CommandError, escape_line, warn};
 use migration_protocol::{Removal, RemovalCause, RemovedLine, SyncRequest, SyncResponse};
 use parking_lot::Mutex;
+use plumbing::files::is_visible;
 
 pub use self::file::SavedFile;
 use self::file::{FILE_SUFFIX, RemovalFile};
@@ -107,7 +108,9 @@ impl RemovalOptions {
             Some(directory) if directory.as_os_str() == NO_DIRECTORY => None,
             Some(directory) => Some(directory.clone()),
             // Nothing lasts beside /dev/null.
-            None if state_file.exists() && !state_file.is_file() => Some(DEFAULT_DIRECTORY.into()),
+            None if is_visible(state_file) && !state_file.is_file() => {
+                Some(DEFAULT_DIRECTORY.into())
+            }
             None => Some(state_file.with_file_name(DEFAULT_DIRECTORY)),
         }
     }

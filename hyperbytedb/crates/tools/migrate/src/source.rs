@@ -13,6 +13,7 @@ use client::server_url::has_port;
 use influxdb_files::{Dataset, InfluxSource, Inventory, Schema};
 use migration_protocol::MigrationStatus;
 use observability::secrets::redact_url;
+use plumbing::files::is_visible;
 
 use super::arguments::{option, path_option};
 use super::losses::DataLoss;
@@ -202,7 +203,7 @@ impl SourceOptions {
         let is_url = self.from.starts_with("http://") || self.from.starts_with("https://");
         // A name without a port is more likely a misspelt directory than a host.
         let is_address = has_port(&self.from) && !self.from.starts_with(BACKUP_PREFIX);
-        let is_server = is_url || (is_address && !Path::new(&self.from).exists());
+        let is_server = is_url || (is_address && !is_visible(&self.from));
         is_server.then(|| self.reading.login.connection(&self.from))
     }
 
@@ -266,7 +267,7 @@ impl SourceOptions {
         }
 
         let path = self.path();
-        if self.from.contains('@') && !path.exists() {
+        if self.from.contains('@') && !is_visible(path) {
             // It may be a URL with a password, which a file error would reveal.
             let from = redact_url(&self.from);
             return Err(format!(

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use client::output::{CommandError, format_time, print};
 use migration_protocol::Digest;
+use plumbing::files::is_visible;
 use serde::{Deserialize, Serialize};
 use storage::migration::ValueOutcome;
 
@@ -179,7 +180,7 @@ impl MigrationReport {
 
     /// Like [`MigrationReport::read`], but the file need not exist.
     pub fn read_if_exists(path: &Path) -> Result<Option<Self>, CommandError> {
-        path.exists().then(|| Self::read(path)).transpose()
+        is_visible(path).then(|| Self::read(path)).transpose()
     }
 
     /// The losses of all shards.

@@ -8,6 +8,7 @@ use client::point_pipeline::{TableSink, encode_and_send};
 use client::progress::ProgressDisplay;
 use migration_protocol::{Digest, PolicyStatus, Removal, RemovalCause};
 use parking_lot::Mutex;
+use points::calendar::HOUR_NS;
 use storage::migration::{ValueOutcome, VerifyScope};
 use storage::{TimeSpan, Version};
 
@@ -26,7 +27,7 @@ use super::verification::{
 /// The header that marks a write as an import of historical data.
 const IMPORT_HEADER: (&str, &str) = ("x-hyperbytedb-import", "true");
 /// Points that expire within this many nanoseconds are not compared. Short policies use a smaller margin.
-const EXPIRY_MARGIN_NS: i64 = 3_600_000_000_000;
+const EXPIRY_MARGIN_NS: i64 = HOUR_NS;
 
 /// One time range of a retention policy to copy and verify.
 pub struct MigrationJob {

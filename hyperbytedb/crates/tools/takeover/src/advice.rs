@@ -8,6 +8,7 @@ use client::output::format_time;
 use config::Config;
 use config::volume::{self, Account, IGNORE_VARIABLE, InfluxDbFiles, Obstacle};
 use influxdb_conf::InfluxDbDirectories;
+use plumbing::files::is_visible;
 
 use super::copy::staging_directory;
 use super::{VolumeError, shell_quote};
@@ -58,7 +59,7 @@ impl ManualMigration<'_> {
     /// The message for a takeover that cannot be made, or has failed. `remedy` introduces the command, which gets `options`.
     pub fn instead_of_takeover(&self, cause: &str, remedy: &str, options: &str) -> VolumeError {
         let staging = staging_directory(self.target);
-        let leftover = if staging.exists() {
+        let leftover = if is_visible(&staging) {
             format!(
                 " You can then delete the unfinished copy, {}.",
                 staging.display()
@@ -146,12 +147,12 @@ impl ManualMigration<'_> {
     /// A sentence after a space if InfluxDB's metadata cannot be seen, and otherwise nothing.
     fn metadata_remark(&self) -> String {
         match self.source {
-            InfluxDbFiles::V1(directories) if !directories.meta_db().exists() => format!(
+            InfluxDbFiles::V1(directories) if !is_visible(directories.meta_db()) => format!(
                 " InfluxDB's meta.db is missing from {}, or cannot be read. The migration needs it: mount it there, or \
                  change --meta-dir below.",
                 directories.meta.display()
             ),
-            InfluxDbFiles::V2 { bolt, .. } if !bolt.exists() => format!(
+            InfluxDbFiles::V2 { bolt, .. } if !is_visible(bolt) => format!(
                 " This user may not look into {}. If it has no such files, give it to user {} instead.",
                 self.source.volume().display(),
                 Account::current().user
@@ -165,7 +166,7 @@ impl ManualMigration<'_> {
         match self.source {
             InfluxDbFiles::V1(InfluxDbDirectories { meta, data, wal }) => [meta, data, wal]
                 .into_iter()
-                .filter(|path| path.exists())
+                .filter(|path| is_visible(path))
                 .map(|path| path.display().to_string())
                 .collect::<Vec<_>>()
                 .join(", "),
@@ -240,7 +241,7 @@ pub(super) fn after_second_copy(aside: &Path, is_complete: bool) -> String {
 fn copy_time(target: &Path) -> Option<String> {
     let metadata = fs::metadata(target).ok()?;
     let time = format_time(metadata.mtime().saturating_mul(1_000_000_000));
-    target.join("meta/CURRENT").exists().then_some(time)
+    is_visible(target.join("meta/CURRENT")).then_some(time)
 }
 
 /// The variables that make a node use the directories under `root`, one on each line. InfluxDB 2.x has no

@@ -21,6 +21,7 @@ use config::volume::InfluxDbFiles;
 use config::{Config, takeover_file};
 use influxdb_files::{FindOptions, InfluxSource, Inventory};
 use migrate::{RunOutput, SourceChoices, SourceSurvey, UnattendedRun};
+use plumbing::files::may_exist;
 
 pub(super) use self::space::LackOfSpace;
 pub(super) use self::staging::{Staging, staging_directory};
@@ -213,7 +214,7 @@ impl VolumeCopy<'_> {
     /// Returns true if the node has required credentials while it served the earlier copy.
     fn was_secured(&self) -> bool {
         self.earlier_copy
-            .is_some_and(|root| root.join("meta").join(secured_marker::FILE_NAME).exists())
+            .is_some_and(|root| may_exist(root.join("meta").join(secured_marker::FILE_NAME)))
     }
 
     /// Warns an owner who would remove InfluxDB's data directory with the node's in it.

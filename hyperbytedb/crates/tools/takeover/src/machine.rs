@@ -35,6 +35,7 @@ use client::output::{fail, print, warn};
 use config::Config;
 use config::volume::Account;
 use migrate::SourceChoices;
+use plumbing::files::is_visible;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGQUIT, SIGTERM};
 
 use self::error::{MachineError, io_error};
@@ -95,7 +96,7 @@ pub struct NodeChecks {
 
 /// Returns true on a machine whose node has taken InfluxDB's place through this command.
 pub(super) fn has_taken_over() -> bool {
-    Path::new(MARKER).exists()
+    is_visible(MARKER)
 }
 
 impl TakeOverCommand {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use yaml_rust2::{Yaml, YamlLoader};
+use serde_json::{Map, Value};
 
 use self::Effect::{Needless, Read, Unread};
 use crate::convert::display_value;
@@ -198,21 +198,7 @@ pub(crate) fn from_file(path: &Path) -> Result<V2Settings, String> {
 fn parse(text: &str, extension: &str) -> Result<Vec<(String, String)>, String> {
     let invalid = |format: &str| format!("the file is not a table of settings in {format}");
     Ok(match extension {
-        "json" => {
-            let table: serde_json::Map<_, _> =
-                serde_json::from_str(text).map_err(|_| invalid("JSON"))?;
-            let entries = table.into_iter().filter(|(_, value)| !value.is_null());
-            entries
-                .map(|(key, value)| {
-                    (
-                        key,
-                        value
-                            .as_str()
-                            .map_or_else(|| value.to_string(), str::to_string),
-                    )
-                })
-                .collect()
-        }
+        "json" => entries_as_text(serde_json::from_str(text).map_err(|_| invalid("JSON"))?),
         "toml" => {
             let table: toml::Table = text.parse().map_err(|_| invalid("TOML"))?;
             table
@@ -220,29 +206,31 @@ fn parse(text: &str, extension: &str) -> Result<Vec<(String, String)>, String> {
                 .map(|(key, value)| (key.clone(), display_value(value)))
                 .collect()
         }
-        _ => match YamlLoader::load_from_str(text)
-            .map_err(|_| invalid("YAML"))?
-            .first()
-        {
-            None | Some(Yaml::Null | Yaml::BadValue) => Vec::new(),
-            Some(Yaml::Hash(table)) => table
-                .iter()
-                .map(|(key, value)| (yaml_text(key), yaml_text(value)))
-                .collect(),
-            Some(_) => return Err(invalid("YAML")),
-        },
+        _ => {
+            let options = serde_saphyr::options! { strict_booleans: true };
+            let documents: Vec<Map<String, Value>> =
+                serde_saphyr::from_str_multiple_with_options(text, options)
+                    .map_err(|_| invalid("YAML"))?;
+            documents
+                .into_iter()
+                .take(1)
+                .flat_map(entries_as_text)
+                .collect()
+        }
     })
 }
 
-fn yaml_text(value: &Yaml) -> String {
-    match value {
-        Yaml::String(text) | Yaml::Real(text) => text.clone(),
-        Yaml::Integer(number) => number.to_string(),
-        Yaml::Boolean(flag) => flag.to_string(),
-        Yaml::Hash(table) if table.is_empty() => String::new(),
-        Yaml::Null => String::new(),
-        other => format!("{other:?}"),
-    }
+fn entries_as_text(table: Map<String, Value>) -> Vec<(String, String)> {
+    table
+        .into_iter()
+        .filter_map(|(key, value)| match value {
+            Value::Null => None,
+            // `influxd print-config` writes `feature-flags: {}`.
+            Value::Object(members) if members.is_empty() => None,
+            Value::String(text) => Some((key, text)),
+            other => Some((key, other.to_string())),
+        })
+        .collect()
 }
 
 #[cfg(test)]

@@ -4,6 +4,9 @@ use std::fmt;
 use std::path::{Component, Path, PathBuf};
 use std::sync::OnceLock;
 
+use procfs::process::MountInfo;
+use procfs::{FromBufRead, ProcessCGroup, ProcessCGroups};
+
 use crate::mounts::Mount;
 
 /// The memory that a node plans with.
@@ -36,17 +39,22 @@ impl MachineMemory {
     #[must_use]
     pub fn detect() -> Self {
         static DETECTED: OnceLock<MachineMemory> = OnceLock::new();
-        *DETECTED.get_or_init(|| {
-            Self::from_files(&|path| std::fs::read_to_string(path).unwrap_or_default())
-        })
+        *DETECTED.get_or_init(|| Self::from_files(&read_lossily))
     }
 
     /// `read` returns the text of a file, which is empty if the file cannot be read.
     fn from_files(read: &dyn Fn(&Path) -> String) -> Self {
+        // `procfs::Meminfo` fails if one of many other lines is missing, as in a sandbox that emulates the file.
         let physical = find_number(&read(Path::new("/proc/meminfo")), "MemTotal:")
             .map(|kibibytes| (kibibytes.saturating_mul(1024), MemorySource::Physical));
-        let cgroups = read(Path::new("/proc/self/cgroup"));
+        // Both files are parsed line by line, so that an odd line cannot hide the limit.
+        let cgroups: Vec<ProcessCGroup> = read(Path::new("/proc/self/cgroup"))
+            .lines()
+            .flat_map(|line| ProcessCGroups::from_buf_read(line.as_bytes()))
+            .flat_map(|cgroups| cgroups.0)
+            .collect();
         let mounts = read(Path::new("/proc/self/mountinfo"));
+
         let limits = mounts
             .lines()
             .filter_map(CgroupMount::parse)
@@ -86,13 +94,13 @@ struct CgroupMount {
 impl CgroupMount {
     /// Parses a line of `/proc/self/mountinfo`; see `proc_pid_mountinfo(5)`.
     fn parse(line: &str) -> Option<Self> {
-        let (mount, file_system) = line.split_once(" - ")?;
-        let version = match file_system.split(' ').collect::<Vec<_>>()[..] {
-            ["cgroup2", ..] => CgroupVersion::V2,
-            ["cgroup", _, options] if lists_memory(options) => CgroupVersion::V1,
+        let mount = MountInfo::from_line(line).ok()?;
+        let version = match mount.fs_type.as_str() {
+            "cgroup2" => CgroupVersion::V2,
+            "cgroup" if mount.super_options.contains_key("memory") => CgroupVersion::V1,
             _ => return None,
         };
-        let Mount { root, point } = Mount::parse(mount)?;
+        let Mount { root, point } = Mount::new(&mount);
         Some(Self {
             version,
             root,
@@ -100,24 +108,19 @@ impl CgroupMount {
         })
     }
 
-    /// The path of the process's cgroup below the mount point, if it is visible there. `cgroups` is the text of
-    /// `/proc/self/cgroup`.
-    fn relative_path<'a>(&self, cgroups: &'a str) -> Option<&'a Path> {
-        let path = cgroups.lines().find_map(|line| {
-            let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-            let is_match = match self.version {
-                CgroupVersion::V1 => lists_memory(controllers),
-                CgroupVersion::V2 => controllers.is_empty(),
-            };
-            is_match.then_some(path)
+    /// The path of the process's cgroup below the mount point, if it is visible there.
+    fn relative_path<'a>(&self, cgroups: &'a [ProcessCGroup]) -> Option<&'a Path> {
+        let cgroup = cgroups.iter().find(|cgroup| match self.version {
+            CgroupVersion::V1 => cgroup.controllers.iter().any(|name| name == "memory"),
+            CgroupVersion::V2 => cgroup.controllers.is_empty(),
         })?;
-        let path = Path::new(path).strip_prefix(&self.root).ok()?;
+        let path = Path::new(&cgroup.pathname).strip_prefix(&self.root).ok()?;
         let is_outside = path.components().any(|part| part == Component::ParentDir);
         (!is_outside).then_some(path)
     }
 
     /// The limits of the process's cgroup and of its ancestors, in bytes.
-    fn limits(&self, cgroups: &str, read: &dyn Fn(&Path) -> String) -> Vec<u64> {
+    fn limits(&self, cgroups: &[ProcessCGroup], read: &dyn Fn(&Path) -> String) -> Vec<u64> {
         let ancestors = self.relative_path(cgroups).into_iter();
         let limits = ancestors.flat_map(Path::ancestors).flat_map(|cgroup| {
             let read = |name| read(&self.mount_point.join(cgroup).join(name));
@@ -136,8 +139,9 @@ impl CgroupMount {
     }
 }
 
-fn lists_memory(controllers: &str) -> bool {
-    controllers.split(',').any(|name| name == "memory")
+/// The path of some other mount need not be UTF-8.
+fn read_lossily(path: &Path) -> String {
+    String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
 }
 
 /// The number that follows `label` at the start of a line.
@@ -210,6 +214,18 @@ mod tests {
                 "4096 MiB (physical memory)"
             );
         }
+    }
+
+    #[test]
+    fn limit_is_found_beside_lines_that_are_malformed_or_not_utf_8() {
+        let table = tempfile::NamedTempFile::new().unwrap();
+        let odd_lines = b"7 1 8:2 / /m\xfcll rw - ext4 /dev/sda2 rw\nodd\n";
+        std::fs::write(&table, [odd_lines, V2_MOUNTS.as_bytes()].concat()).unwrap();
+        let files = [("/cg/memory.max", "536870912\n")];
+
+        let memory = detect(&read_lossily(table.path()), "odd\n0::/\n", &files);
+
+        assert_eq!(memory, "512 MiB (cgroup limit)");
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use rustix::process::{getegid, geteuid};
+use rustix::thread::{CapabilitySet, capabilities};
 
 use super::{has_store, is_on};
 use crate::Config;
@@ -19,8 +20,6 @@ const IMAGE_ACCOUNT: Account = Account {
 };
 /// The permissions to write to a directory and to pass through it.
 const CREATE_BITS: u32 = 0o3;
-/// The bit of the capability with which root may use the files of other users.
-const DAC_OVERRIDE: u64 = 1 << 1;
 
 /// A numeric user and group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,9 +92,7 @@ pub(super) fn for_catalog(meta_dir: &Path) -> Option<Account> {
 /// Returns false if this process could not go on using a file that it has given to another user.
 #[must_use]
 pub fn may_give_files_away() -> bool {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let capabilities = status
-        .lines()
-        .find_map(|line| u64::from_str_radix(line.strip_prefix("CapEff:")?.trim(), 16).ok());
-    capabilities.is_none_or(|capabilities| capabilities & DAC_OVERRIDE != 0)
+    capabilities(None)
+        .ok()
+        .is_none_or(|sets| sets.effective.contains(CapabilitySet::DAC_OVERRIDE))
 }

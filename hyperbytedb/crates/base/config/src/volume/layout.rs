@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use influxdb_conf::{InfluxDbDirectories, NamedDirectories};
+use plumbing::files::is_visible;
 
 use super::twins;
 use crate::influxdb::{CONFIG_PATH_VARIABLE, read_file};
@@ -87,7 +88,7 @@ impl DirectoryKind {
         let has_series_file =
             || entries(path).any(|database| database.join("_series/00/0000").is_file());
         match self {
-            Self::Meta => path.join("meta.db").exists(),
+            Self::Meta => is_visible(path.join("meta.db")),
             Self::Data => has_series_file() || has_shard_file("tsm"),
             Self::Wal => has_shard_file("wal"),
         }
@@ -239,7 +240,7 @@ impl InfluxDbLayout {
             // The directory is empty, private or missing.
             let beside = known.with_file_name(kind.usual_name());
             let mut candidates = self.candidates(kind).into_iter();
-            let existing = candidates.find(|path| path.exists());
+            let existing = candidates.find(|path| is_visible(path));
             existing
                 .or_else(|| self.in_conf[kind as usize].clone())
                 .unwrap_or(beside)

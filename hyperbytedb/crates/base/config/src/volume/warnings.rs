@@ -2,6 +2,8 @@
 
 use std::path::Path;
 
+use plumbing::files::may_exist;
+
 use super::layout::{DirectoryKind, InfluxDbLayout};
 use super::{existing_subdirectory, has_store, is_in_image};
 use crate::Config;
@@ -52,7 +54,7 @@ fn describe_absent_v2(config: &Config) -> Option<String> {
     let volume: &Path = bolt.parent()?;
 
     let is_absent =
-        config.influxdb2.is_replaced && !bolt.exists() && backing(volume) < Backing::OwnersVolume;
+        config.influxdb2.is_replaced && !may_exist(bolt) && backing(volume) < Backing::OwnersVolume;
     is_absent.then(|| {
         format!(
             "the node starts empty in place of InfluxDB 2.x, because no volume with its files is mounted on {}. If the service \

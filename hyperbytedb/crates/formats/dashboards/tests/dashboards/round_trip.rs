@@ -109,7 +109,7 @@ proptest! {
         let dashboards: Vec<_> = dashboards.iter().map(Dashboard::completed).collect();
 
         prop_assert_eq!(read_dashboards(&json!(resources).to_string()), Ok(dashboards.clone()));
-        let yaml = to_yaml(&resources);
+        let yaml = to_yaml(&resources).unwrap();
         prop_assert_eq!(read_dashboards(&yaml), Ok(dashboards), "{}", yaml);
     }
 
@@ -124,7 +124,7 @@ proptest! {
 
     #[test]
     fn exports_that_are_joined_into_one_file_keep_their_own_variables(dashboards in vec(dashboard(), 2)) {
-        let joined: String = dashboards.iter().map(|one| to_yaml(&to_template(one))).collect();
+        let joined: String = dashboards.iter().map(|one| to_yaml(&to_template(one)).unwrap()).collect();
 
         prop_assert_eq!(read_dashboards(&joined), Ok(dashboards));
     }
@@ -146,7 +146,7 @@ proptest! {
     ) {
         let resource = json!({"apiVersion": "influxdata.com/v2alpha1", "kind": "Dashboard", "metadata": metadata, "spec": spec});
         let web_export = json!({"content": {"data": {"type": "dashboard", "attributes": metadata}, "included": spec}});
-        let yaml = to_yaml(std::slice::from_ref(&resource));
+        let yaml = to_yaml(std::slice::from_ref(&resource)).unwrap();
         let beginning = &yaml[..yaml.floor_char_boundary(cut.index(yaml.len()))];
 
         for text in [&resource.to_string(), &web_export.to_string(), beginning] {

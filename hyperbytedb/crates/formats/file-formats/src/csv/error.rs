@@ -51,6 +51,7 @@ pub(super) fn shell_quote_list(items: &[impl AsRef<str>]) -> String {
     shell_quote(&escaped.join(","))
 }
 
+/// Always uses single quotes, unlike `plumbing::shell`, because the console finds the values of options in a message by them.
 pub(crate) fn shell_quote(text: &str) -> String {
     format!("'{}'", text.replace('\'', "'\\''"))
 }

@@ -12,6 +12,7 @@ mod year_first;
 mod zone;
 
 use chrono::{DateTime, Datelike, Utc};
+pub(super) use points::calendar::SECOND_NS;
 use points::calendar::{DAY_NS, HOUR_NS};
 
 use super::CsvError;
@@ -28,21 +29,20 @@ pub(crate) use repeated_hours::RepeatedHours;
 pub use repeated_hours::TimeOccurrence;
 pub(crate) use zone::{ParsedTime, TimeError, TimeZoneSpec};
 
-pub(super) const SECOND: i64 = 1_000_000_000;
 /// The years 1990 to 2100. A given number falls into this range for at most one time unit.
-const PLAUSIBLE_TIMES: std::ops::Range<i64> = 631_152_000 * SECOND..4_102_444_800 * SECOND;
+const PLAUSIBLE_TIMES: std::ops::Range<i64> = 631_152_000 * SECOND_NS..4_102_444_800 * SECOND_NS;
 /// The serial numbers of 1970-01-01 in the two systems of spreadsheets, and as a modified Julian date.
 pub(crate) const EPOCH_FROM_1900: i64 = 25_569;
 pub(crate) const EPOCH_FROM_1904: i64 = 24_107;
 const JULIAN_EPOCH: i64 = 40_587;
 const UNITS: [(&str, i64); 8] = [
-    ("s", SECOND),
+    ("s", SECOND_NS),
     ("ms", 1_000_000),
     ("us", 1000),
     ("ns", 1),
     ("u", 1000),
     ("n", 1),
-    ("m", 60 * SECOND),
+    ("m", 60 * SECOND_NS),
     ("h", HOUR_NS),
 ];
 
@@ -150,7 +150,7 @@ impl TimeFormat {
                 None => parse_date_time(text, DateOrder::Ymd),
             },
             Self::LabView => {
-                return parse_scaled(text, SECOND)
+                return parse_scaled(text, SECOND_NS)
                     .and_then(|time| time.checked_sub(EPOCH_FROM_1904 * DAY_NS))
                     .map(ParsedTime::Exact)
                     .ok_or(TimeError::Unreadable);

@@ -6,6 +6,9 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
+use procfs::process::{Process, all_processes};
+use walkdir::WalkDir;
+
 /// Identifies a file by device and inode. Paths would differ if the server runs in a container.
 type FileId = (u64, u64);
 
@@ -18,37 +21,42 @@ pub(super) fn find_server(directories: &[&Path]) -> Option<u32> {
     if open_files_by_id.is_empty() {
         return None;
     }
-    let mut directories = directories.iter();
-    directories.find_map(|directory| find_owner(directory, FILE_DEPTH, &open_files_by_id))
+
+    directories
+        .iter()
+        .flat_map(|directory| {
+            WalkDir::new(directory)
+                .follow_links(true)
+                .min_depth(FILE_DEPTH)
+                .max_depth(FILE_DEPTH)
+        })
+        .flatten()
+        .find_map(|file| open_files_by_id.get(&file_id(file.path())?).copied())
 }
 
 fn open_files() -> HashMap<FileId, u32> {
+    let processes = all_processes().into_iter().flatten().flatten();
+
     let mut open_files_by_id = HashMap::new();
-    for process in entries(Path::new("/proc")) {
-        let Ok(id) = process.file_name().to_string_lossy().parse::<u32>() else {
-            continue;
-        };
-        let name = fs::read_to_string(process.path().join("comm"));
-        if name.is_ok_and(|name| name.starts_with("influxd")) {
-            let files = entries(&process.path().join("fd"));
-            open_files_by_id.extend(files.filter_map(|file| Some((file_id(&file.path())?, id))));
+    for process in processes.filter(may_be_influxd) {
+        let id = process.pid.cast_unsigned();
+        for file in process.fd().into_iter().flatten().flatten() {
+            let link = format!("/proc/{id}/fd/{}", file.fd);
+            open_files_by_id.extend(file_id(Path::new(&link)).map(|file| (file, id)));
         }
     }
     open_files_by_id
 }
 
-fn find_owner(path: &Path, depth: usize, open_files_by_id: &HashMap<FileId, u32>) -> Option<u32> {
-    if depth == 0 {
-        return open_files_by_id.get(&file_id(path)?).copied();
-    }
-    entries(path).find_map(|entry| find_owner(&entry.path(), depth - 1, open_files_by_id))
+/// A process whose name cannot be read counts too, so that no server is overlooked.
+fn may_be_influxd(process: &Process) -> bool {
+    process
+        .stat()
+        .ok()
+        .is_none_or(|stat| stat.comm.starts_with("influxd"))
 }
 
 fn file_id(path: &Path) -> Option<FileId> {
     let metadata = fs::metadata(path).ok()?;
     Some((metadata.dev(), metadata.ino()))
-}
-
-fn entries(path: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
-    fs::read_dir(path).into_iter().flatten().flatten()
 }

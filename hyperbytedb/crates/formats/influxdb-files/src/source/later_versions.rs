@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use plumbing::files::is_visible;
+
 use super::{FindOptions, InfluxSource, metadata};
 use crate::Error;
 use crate::backup::file_names;
@@ -58,8 +60,8 @@ pub(super) fn find_v2(path: &Path, options: &FindOptions) -> Result<Option<Influ
 /// InfluxDB's Helm chart keeps `data` and `wal` beside the Bolt file. Beside a `meta.db`, they are those of 1.x.
 fn is_engine_itself(root: &Path) -> bool {
     root.join("data").is_dir()
-        && !root.join("engine").exists()
-        && !root.join("meta/meta.db").exists()
+        && !is_visible(root.join("engine"))
+        && !is_visible(root.join("meta/meta.db"))
 }
 
 fn is_v3(names: &[String]) -> bool {

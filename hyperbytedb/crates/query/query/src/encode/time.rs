@@ -2,13 +2,11 @@
 
 use std::cell::Cell;
 
-use points::calendar::date_from_days;
+use points::calendar::{SECOND_NS, date_from_days};
 use time_zones::Zone;
 
 use super::number::write_integer;
 use crate::window::zone_offset;
-
-const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
 /// The decimal digits of a number below `10^N`, padded with zeros.
 fn digits<const N: usize>(mut value: u64) -> [u8; N] {
@@ -48,9 +46,9 @@ fn format_date(days: i64) -> [u8; 10] {
 
 /// Appends a time in RFC 3339, with as many decimals as necessary, in UTC or with the offset of a zone.
 pub(super) fn write_rfc3339(time: i64, timezone: Option<Zone>, out: &mut Vec<u8>) {
-    let offset = timezone.map_or(0, |zone| zone_offset(zone, time)) / NANOS_PER_SECOND;
-    let local = time.div_euclid(NANOS_PER_SECOND) + offset;
-    let nanos = time.rem_euclid(NANOS_PER_SECOND).unsigned_abs();
+    let offset = timezone.map_or(0, |zone| zone_offset(zone, time)) / SECOND_NS;
+    let local = time.div_euclid(SECOND_NS) + offset;
+    let nanos = time.rem_euclid(SECOND_NS).unsigned_abs();
     out.extend_from_slice(&format_date(local.div_euclid(86_400)));
     let second_of_day = local.rem_euclid(86_400).unsigned_abs();
     let start = out.len();

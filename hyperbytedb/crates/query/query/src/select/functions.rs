@@ -2,6 +2,7 @@
 
 use influxql::Interval;
 use influxql::ast::{DataType, Expr, Fill, FillNumber};
+use points::calendar::SECOND_NS;
 
 use super::call::{CallNode, LeafCall};
 use super::source::ColumnRequest;
@@ -12,9 +13,6 @@ use crate::expression::{call_type, expression_type};
 use crate::scan::{Percent, TimeSpan};
 use crate::transform::{AverageFunction, Transform, Warmup};
 use crate::window::TimeBuckets;
-
-/// The unit of `integral` and `time_held` unless the call has one.
-const SECOND_NS: i64 = 1_000_000_000;
 
 /// Builds the evaluation steps for the calls of one statement.
 pub struct CallBuilder {

@@ -7,6 +7,7 @@ use std::os::unix::net::UnixStream as StdUnixStream;
 use std::path::{Path, PathBuf};
 
 use nix::unistd::Group;
+use plumbing::files::may_exist;
 use tokio::net::{UnixListener, UnixStream};
 
 /// The mode of directories that are created for a shared socket: others may pass through, but not list or change them.
@@ -104,7 +105,7 @@ pub fn resolve_group(group: &str) -> io::Result<Option<u32>> {
 /// Creates the missing directories of a path. The process's umask would make them private, and a shared socket in
 /// them unreachable. Existing directories keep their mode.
 fn create_directories(directory: &Path, is_shared: bool) -> io::Result<()> {
-    let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !path.exists();
+    let is_missing = |path: &&Path| !path.as_os_str().is_empty() && !may_exist(path);
     let missing: Vec<&Path> = directory.ancestors().take_while(is_missing).collect();
     fs::create_dir_all(directory)?;
     if is_shared {

@@ -3,12 +3,14 @@
 
 use std::time::{Duration, Instant};
 
+use points::calendar::HOUR_NS;
+
 use super::LateWrites;
 
 /// A repeat waits until no late write has come for this long, or for half a period, so that it includes all agents.
 const MAX_QUIET_NS: i64 = 30_000_000_000;
 /// On average, a job repeats runs only once in this time, or once in a period if that is shorter.
-const MAX_PAUSE_NS: i64 = 3_600_000_000_000;
+const MAX_PAUSE_NS: i64 = HOUR_NS;
 /// A job that has had no repeats for a while may have this many more without a pause.
 const SPARE_REPEATS: i64 = 2;
 /// After a repeat, the next one waits this many times as long as it took. That leaves most of the time to regular runs,

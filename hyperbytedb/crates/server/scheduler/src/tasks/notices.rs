@@ -2,10 +2,9 @@
 //! in nanoseconds since 1970. No time that a fast clock has left may hold a notice back.
 
 use parking_lot::Mutex;
+use points::calendar::MINUTE_NS;
 use storage::TaskOwner;
-use task_script::SECOND_NS;
 
-const MINUTE_NS: i64 = 60 * SECOND_NS;
 const TROUBLE_WAIT_NS: i64 = 5 * MINUTE_NS;
 /// Much longer than the wait for trouble, so that an alert that flaps tells of it once.
 const RECOVERY_WAIT_NS: i64 = 30 * MINUTE_NS;

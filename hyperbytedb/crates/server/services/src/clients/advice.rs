@@ -1,11 +1,11 @@
 //! Says what a client's problem is, and what its owner can change.
 
-use daemon::shell::shell_quote;
 use influxql::quote_ident;
+use plumbing::shell::{shell_flag, shell_quote};
 use points::calendar::MINUTE_NS;
 use points::duration::format_go_duration;
 use points::{FieldType, Precision};
-use storage::{RejectionKind, TypeConflict, shell_flag};
+use storage::{RejectionKind, TypeConflict};
 
 use super::problem::Measurements;
 use super::{Destination, LastProblem, LineFault, Problem, Protocol, Sender, SenderLogin};
@@ -36,6 +36,10 @@ impl Explanation {
 }
 
 #[must_use]
+#[expect(
+    clippy::too_many_lines,
+    reason = "in one match, a new problem cannot compile without its texts"
+)]
 pub fn explain(sender: &Sender<'_>, last: &LastProblem) -> Explanation {
     let destination = last.destination.as_ref();
 
@@ -78,125 +82,99 @@ pub fn explain(sender: &Sender<'_>, last: &LastProblem) -> Explanation {
             "Check the clocks of the client and of the node, and that the client sends its times in UTC. If the points are a \
              forecast, nothing is wrong.",
         ),
-        other => {
-            let (kind, cause, advice) = refused_login(other)
-                .or_else(|| refused_request(other))
-                .unwrap_or_else(|| refused_by_node(other));
-            Explanation::new(kind, cause, advice)
-        }
-    }
-}
-
-/// The kind, the cause and the advice of a problem that has no details.
-type FixedTexts = (&'static str, &'static str, &'static str);
-
-fn refused_login(problem: &Problem) -> Option<FixedTexts> {
-    Some(match problem {
-        Problem::MissingCredentials => (
+        Problem::MissingCredentials => Explanation::new(
             "missing_credentials",
             "The client sends no credentials, or none that the node can read.",
             "Give the client a token, or both a user and a password. A token is sent as `Authorization: Token …`.",
         ),
-        Problem::WrongPassword => (
+        Problem::WrongPassword => Explanation::new(
             "wrong_password",
             "The user does not exist, or the password is wrong.",
             "Enter the user and the password in the client again. If its password is a token, that token may have been revoked.",
         ),
-        Problem::UnknownToken => (
+        Problem::UnknownToken => Explanation::new(
             "unknown_token",
             "The token is wrong, has been revoked, or was deleted with its user. Or the client's session has ended.",
             "Create a token with the right to write, on the console's Tokens page, and enter all of it in the client.",
         ),
-        Problem::InactiveToken => (
+        Problem::InactiveToken => Explanation::new(
             "inactive_token",
             "The token is inactive.",
             "Give the client another token. Or find the inactive one on the console's Tokens page, and activate it with \
              `hyperbytedb influx auth active --id ID`.",
         ),
-        Problem::ForeignOrigin => (
+        Problem::ForeignOrigin => Explanation::new(
             "origin",
             "The request seems to come from a web page, and the node does not trust that page.",
             "If the page is yours, add its origin to server.allowed_origins.",
         ),
-        _ => return None,
-    })
-}
-
-fn refused_request(problem: &Problem) -> Option<FixedTexts> {
-    Some(match problem {
-        Problem::UnknownDatabase => (
+        Problem::UnknownDatabase => Explanation::new(
             "unknown_database",
             "The client names no database or bucket that exists.",
             "Correct the name in the client, where upper and lower case matter, or create the database.",
         ),
-        Problem::UnknownPolicy => (
+        Problem::UnknownPolicy => Explanation::new(
             "unknown_policy",
             "The database exists, but not the retention policy to which the client writes.",
             "Correct or remove the name of the policy in the client's settings, or create the policy.",
         ),
-        Problem::RenamedDatabase => (
+        Problem::RenamedDatabase => Explanation::new(
             "renamed_database",
             "The database has been renamed, and the client uses its old name.",
             "Enter the new name in the client.",
         ),
-        Problem::UnknownPrecision => (
+        Problem::UnknownPrecision => Explanation::new(
             "unknown_precision",
             "The route does not know the client's precision.",
             "Use ns, ms or s. Microseconds are u on /write, and us on the other routes.",
         ),
-        Problem::Parameters => (
+        Problem::Parameters => Explanation::new(
             "parameters",
             "A parameter in the request's URL is invalid.",
             "Send the same request with curl, whose response names the parameter.",
         ),
-        Problem::BodyFormat => (
+        Problem::BodyFormat => Explanation::new(
             "body_format",
             "The body is incomplete, or does not have the format that its headers announce.",
             "Check the headers Content-Length, Content-Encoding and Content-Type, and the client's connection.",
         ),
-        Problem::BodyTooLarge => (
+        Problem::BodyTooLarge => Explanation::new(
             "body_too_large",
             "The body of a request is too large.",
             "Let the client send smaller batches, or raise server.max_body_size_bytes. If you have set \
              server.max_decompressed_body_size_bytes, that limits a compressed body too.",
         ),
-        Problem::TooManyPoints => (
+        Problem::TooManyPoints => Explanation::new(
             "too_many_points",
             "A request has too many points.",
             "Let the client send smaller batches, or raise server.max_points_per_request.",
         ),
-        Problem::WrongPort => (
+        Problem::WrongPort => Explanation::new(
             "wrong_port",
             "The client speaks HTTP to a listener for Graphite.",
             "Enter the node's HTTP port in the client, which is 8086 by default.",
         ),
-        _ => return None,
-    })
-}
-
-fn refused_by_node(problem: &Problem) -> FixedTexts {
-    match problem {
-        Problem::RateLimit => (
+        Problem::RateLimit => Explanation::new(
             "rate_limit",
             "The node gets more requests than its rate limit allows.",
             "Let the clients send larger batches less often, or raise rate_limit.max_requests_per_second.",
         ),
-        Problem::ListenerBehind => (
+        Problem::ListenerBehind => Explanation::new(
             "unavailable",
             "Points were dropped, because the node could not store them as fast as they arrived.",
             "Run `hyperbytedb health`. If the node is healthy, raise batch_pending in the listener's section.",
         ),
-        Problem::DiskFull => (
+        Problem::DiskFull => Explanation::new(
             "disk_full",
             "The node's disk is nearly full, so it refuses all writes.",
             "Free some space, as docs/repair/troubleshooting.md describes. The console's Storage page shows what takes it.",
         ),
-        Problem::Unavailable => (
+        Problem::Unavailable => Explanation::new(
             "unavailable",
             "The node could not take or confirm a write, because it was overloaded or could not reach its cluster.",
             "Most clients try again by themselves. If it goes on, run `hyperbytedb health`.",
         ),
-        _ => (
+        Problem::Other => Explanation::new(
             "other",
             "The node has refused a write.",
             "The response to the client says why. Also look into the node's log.",

@@ -8,6 +8,7 @@ use daemon::throttle::CauseThrottle;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use parking_lot::Mutex;
+use points::calendar::DAY_NS;
 use storage::{Action, Bucket, Engine, Schema};
 
 use super::clock::clock_warning;
@@ -20,7 +21,7 @@ const MAX_REFUSED_CLIENTS: usize = 500;
 /// A full share forgets this part of its clients at once, because finding them takes a pass over all.
 const FORGOTTEN_DIVISOR: usize = 8;
 /// A client that has come back within this time is forgotten last.
-const REGULAR_WITHIN_NS: i64 = 86_400_000_000_000;
+const REGULAR_WITHIN_NS: i64 = DAY_NS;
 
 #[derive(Debug, Clone)]
 pub struct LastProblem {

@@ -1,11 +1,10 @@
 //! Recognizes timestamps that a client cannot have meant.
 
-use points::calendar::HOUR_NS;
+use points::calendar::{HOUR_NS, SECOND_NS};
 use points::{Batch, Precision};
 
 use super::Problem;
 
-const SECOND_NS: i64 = Precision::Second.nanoseconds();
 /// A time is near the present from this long before it until a day after it.
 const NEAR_PAST_NS: i64 = 30 * 24 * HOUR_NS;
 const NEAR_FUTURE_NS: i64 = 24 * HOUR_NS;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use daemon::worker::Worker;
 
-use crate::monitor::statistics::process_status_bytes;
+use crate::monitor::statistics::anonymous_bytes;
 use crate::statements::QueryService;
 
 /// The least memory that is kept free for the program's code, a burst of writes and the time that a query needs to stop.
@@ -52,7 +52,7 @@ impl Worker for MemoryWatchdog {
 
     async fn run_once(&mut self) {
         // The kernel can reclaim the rest of the resident memory, which is backed by files.
-        self.used_bytes = process_status_bytes("RssAnon:");
+        self.used_bytes = anonymous_bytes();
         self.queries
             .set_memory_low(self.used_bytes > self.low_bytes);
         let stops_all = self.used_bytes > self.stop_all_bytes;

@@ -6,6 +6,7 @@ use chrono::{DateTime, SecondsFormat, Utc};
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count_cell, text_cell};
+use rustix::system::uname;
 
 /// Facts that do not change after startup.
 #[derive(Debug, Clone)]
@@ -85,8 +86,7 @@ fn table(name: &str, columns: &[&str], row: Vec<Value>) -> SeriesChunk {
 }
 
 fn hostname() -> String {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    name.trim().to_string()
+    uname().nodename().to_string_lossy().into_owned()
 }
 
 fn rfc3339(time: DateTime<Utc>) -> String {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use observability::Counter;
 use parking_lot::Mutex;
+use procfs::process::{Process, StatM};
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count_cell};
 use storage::{Engine, EngineStatus};
@@ -290,16 +291,19 @@ fn database_groups(engine: &Engine) -> Vec<StatisticsGroup> {
 /// The resident memory of the process, or 0 if the system does not report it.
 #[must_use]
 pub fn resident_bytes() -> u64 {
-    process_status_bytes("VmRSS:")
+    memory_bytes(|pages| pages.resident)
 }
 
-/// The size that follows `label` in `/proc/self/status`, or 0 if the system does not report it.
+/// The resident memory that is neither backed by files nor shared, or 0 if the system does not report it.
 #[must_use]
-pub fn process_status_bytes(label: &str) -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status.lines().find_map(|line| line.strip_prefix(label));
-    let kilobytes = line.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok());
-    kilobytes.unwrap_or(0) * 1024
+pub fn anonymous_bytes() -> u64 {
+    memory_bytes(|pages| pages.resident.saturating_sub(pages.shared))
+}
+
+/// Reads `statm`, because `status` cannot be parsed where a sandbox leaves out one of its lines.
+fn memory_bytes(select: fn(StatM) -> u64) -> u64 {
+    let pages = Process::myself().and_then(|process| process.statm());
+    pages.map_or(0, select) * procfs::page_size()
 }
 
 #[cfg(test)]

@@ -3,11 +3,11 @@
 use change_log::Actor;
 use influxql::ast::{CreateContinuousQuery, MeasurementName, SelectStatement, Statement};
 use influxql::{parse_statement, quote_ident};
+use plumbing::shell::shell_flag;
 use query::error::{ConflictKind, QueryError};
 use replication::SchemaChanger;
 use storage::{
     BackfillState, Engine, MeasurementRename, NameChange, QueryEdit, Schema, SchemaChange,
-    shell_flag,
 };
 
 use super::names::{check_measurement_name, check_name, measurement_not_found, visit_measurements};

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::ScopedJoinHandle;
 
+use plumbing::files::may_exist;
+
 use super::Manifest;
 use crate::catalog::database::Database;
 use crate::catalog::file::FileEntry;
@@ -107,7 +109,7 @@ impl ReplacedCatalog {
 fn is_unknown_wal(wal_dir: &Path, scratch: &Path, named_id: Option<WalId>) -> bool {
     let Ok(wal) = Wal::open_read_only(wal_dir, scratch) else {
         // A rebuild may still read parts of it.
-        return wal_dir.join("CURRENT").exists();
+        return may_exist(wal_dir.join("CURRENT"));
     };
 
     let is_named = named_id.is_some() && wal.id().is_ok_and(|id| id == named_id);
@@ -139,7 +141,7 @@ pub fn has_more_than(config: &EngineConfig, scratch: &Path, manifest: &Manifest)
 }
 
 fn has_files_of_other_databases(data_dir: &Path, manifest: &Manifest) -> Result<bool> {
-    if !data_dir.exists() {
+    if !may_exist(data_dir) {
         return Ok(false);
     }
 

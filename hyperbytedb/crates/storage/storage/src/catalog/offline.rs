@@ -4,6 +4,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use plumbing::files::may_exist;
+
 use super::applied::LastApplied;
 use super::kind::RecordKind;
 use super::{Catalog, CatalogTransaction};
@@ -23,7 +25,7 @@ pub fn set_password_offline(config: &EngineConfig, name: &str, hash: &str) -> Re
     let _lock = DirectoryLock::acquire(config)?;
     check_stores_unmixed(config)?;
     // A node that was restored and has not started yet may have no WAL.
-    let catalog = if config.wal_dir.join("CURRENT").exists() {
+    let catalog = if may_exist(config.wal_dir.join("CURRENT")) {
         let wal = Arc::new(Wal::open(&config.wal_dir, Arc::new(NoFaults))?);
         Catalog::open_with_wal(&config.meta_dir, &wal, Arc::new(NoFaults))?
     } else {

@@ -11,12 +11,10 @@
 
 use std::time::{Duration, Instant};
 
-use points::calendar::{DAY_NS, HOUR_NS};
+use points::calendar::{DAY_NS, HOUR_NS, MINUTE_NS};
 use serde::{Deserialize, Serialize};
 
 use super::jumps::UnconfirmedJumps;
-
-const MINUTE_NS: i64 = 60_000_000_000;
 
 /// 2020: a clock that shows an earlier time has not been set yet.
 const MIN_VALID_TIME_NS: i64 = 18_262 * DAY_NS;

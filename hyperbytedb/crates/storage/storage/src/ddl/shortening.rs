@@ -1,13 +1,11 @@
 //! Tells the owner what becomes of the points that a shortened retention policy hides.
 
-use points::calendar::rfc3339;
+use points::calendar::{SECOND_NS, rfc3339};
 use points::duration::format_go_duration;
 
 use crate::catalog::database::Policy;
 use crate::flush_plan::lacks_room_for_holds;
 use crate::state::EngineState;
-
-const SECOND_NS: i64 = 1_000_000_000;
 
 /// The duration as a statement takes it.
 fn duration_literal(policy: &Policy) -> String {

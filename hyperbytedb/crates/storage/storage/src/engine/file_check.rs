@@ -10,6 +10,8 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use plumbing::files::may_exist;
+
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::TableName;
 use crate::clock::Version;
@@ -65,7 +67,7 @@ pub(super) fn check_files(
     cataloged.extend(garbage.iter().map(|file| file.path.clone()));
     orphans::sweep(state, listing, &cataloged, &evidence);
     // Of those that are orphans now, the purger finds only the records.
-    kept.retain(|file| !store.path(&file.path).exists());
+    kept.retain(|file| !may_exist(store.path(&file.path)));
     purge_later(state, garbage.into_iter().chain(kept));
 
     if damaged.is_empty() {

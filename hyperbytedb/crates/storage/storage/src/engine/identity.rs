@@ -10,10 +10,12 @@
 use std::iter::once;
 use std::sync::Arc;
 
+use plumbing::shell::shell_flag;
+
 use crate::catalog::{CatalogIdentity, CatalogTransaction};
 use crate::config::SyncPolicy;
 use crate::engine::{corrupt_wal, missing_wal};
-use crate::error::{Result, StorageError, merge_command, shell_flag};
+use crate::error::{Result, StorageError, merge_command};
 use crate::faults::NoFaults;
 use crate::ids::{CatalogId, WalId};
 use crate::state::EngineState;

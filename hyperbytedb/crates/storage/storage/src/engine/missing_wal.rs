@@ -7,6 +7,8 @@
 use std::fs::File;
 use std::path::PathBuf;
 
+use plumbing::files::is_visible;
+
 use crate::catalog::CatalogTransaction;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
@@ -50,6 +52,6 @@ impl Engine {
     #[must_use]
     pub fn missing_wal_file(&self) -> Option<PathBuf> {
         let path = self.state.config.wal_dir.join(MISSING_WAL_FILE);
-        path.exists().then_some(path)
+        is_visible(&path).then_some(path)
     }
 }

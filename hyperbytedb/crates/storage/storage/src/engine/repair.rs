@@ -13,6 +13,8 @@ use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use plumbing::files::is_visible;
+
 pub use self::error::{Obstacle, RepairError};
 pub use self::report::{DamageReport, DamagedFile, VerifiedFiles};
 use crate::catalog::file::FileEntry;
@@ -204,7 +206,7 @@ fn examine(
 fn check_links(path: &Path) -> Result<()> {
     match path
         .ancestors()
-        .find(|part| part.is_symlink() && !part.exists())
+        .find(|part| part.is_symlink() && !is_visible(part))
     {
         Some(link) => Err(StorageError::io(
             "cannot follow the link",

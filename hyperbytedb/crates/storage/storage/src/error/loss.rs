@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use plumbing::shell::shell_flag;
 use points::TimeSpan;
 use points::calendar::rfc3339;
 
@@ -68,16 +69,6 @@ impl Loss {
     }
 }
 
-/// A flag for the command in a message. Operators paste that into a shell, and anybody who may write chooses the names.
-#[must_use]
-pub fn shell_flag(flag: &str, name: &str) -> String {
-    let is_plain = |character: char| character.is_ascii_alphanumeric() || "_.".contains(character);
-    if name.chars().all(is_plain) {
-        return format!("--{flag} {name}");
-    }
-    format!("--{flag}='{}'", name.replace('\'', r"'\''"))
-}
-
 impl fmt::Display for Loss {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}: {}", self.table_name(), self.points())
@@ -107,7 +98,7 @@ mod tests {
             "{refusal}"
         );
         assert!(
-            refusal.contains(r"accept-loss --db d --measurement='-it'\''s $(x)'`"),
+            refusal.contains(r#"accept-loss --db d --measurement="-it's "'$(x)'`"#),
             "{refusal}"
         );
     }

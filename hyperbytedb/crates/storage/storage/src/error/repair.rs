@@ -4,7 +4,9 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
-use super::{StorageError, shell_flag};
+use plumbing::shell::shell_flag;
+
+use super::StorageError;
 
 const MOVE_ASIDE: &str = "move storage.data_dir, storage.wal_dir and storage.meta_dir aside";
 const DAMAGED_MEMBER: &str =

@@ -5,6 +5,8 @@
 
 use std::path::{Path, PathBuf};
 
+use plumbing::files::{is_visible, may_exist};
+
 use super::CURRENT_FILE;
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
@@ -24,7 +26,7 @@ impl SwapPhase {
     pub fn find(store: &Path) -> Option<Self> {
         [Self::RemovingOld, Self::AddingNew]
             .into_iter()
-            .find(|phase| phase.old_files(store).exists())
+            .find(|phase| is_visible(phase.old_files(store)))
     }
 
     /// The subdirectory that has the old files in this phase.
@@ -43,7 +45,7 @@ impl SwapPhase {
 /// When the WAL or the catalog is only partly in place.
 pub fn check_no_swap_interrupted(config: &EngineConfig) -> Result<()> {
     for store in [&config.meta_dir, &config.wal_dir] {
-        if SwapPhase::find(store).is_some() && !store.join(CURRENT_FILE).exists() {
+        if SwapPhase::find(store).is_some() && !may_exist(store.join(CURRENT_FILE)) {
             let path = store.clone();
             return Err(StorageError::InterruptedRebuild { path });
         }

@@ -7,6 +7,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use plumbing::files::is_visible;
+
 use crate::catalog::CatalogTransaction;
 use crate::catalog::corruption::FileState;
 use crate::catalog::file::FileEntry;
@@ -43,7 +45,7 @@ impl ReturnedFiles {
         self.replace_corrupt_files(state);
         self.index_skipped_files(state)?;
         for (lost, file) in missing.lost_files() {
-            if !state.data_files.local_path(file).exists() {
+            if !is_visible(state.data_files.local_path(file)) {
                 self.try_download(state, file);
             }
             let Some(copy) = self.new_copy(state, file) else {

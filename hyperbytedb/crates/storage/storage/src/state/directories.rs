@@ -9,6 +9,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use plumbing::files::is_visible;
 use serde::{Deserialize, Serialize};
 
 use super::EngineState;
@@ -291,7 +292,7 @@ impl EngineState {
             return Ok(());
         };
 
-        if data.local_path(&newest).exists() || data.store().has_eviction_marker(&newest.path) {
+        if is_visible(data.local_path(&newest)) || data.store().has_eviction_marker(&newest.path) {
             return Ok(());
         }
         Err(Mismatch::MissingFile(newest.path.clone()).at(&self.config.data_dir))

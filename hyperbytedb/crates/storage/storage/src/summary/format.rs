@@ -17,6 +17,7 @@ use std::io;
 use std::ops::Range;
 
 use points::FieldType;
+use points::calendar::SECOND_NS;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
@@ -29,7 +30,6 @@ use crate::parquet::series_list::SeriesList;
 
 /// Ends every summary. A new format needs only another number here, since unreadable summaries are rebuilt.
 const MAGIC: [u8; 4] = *b"HBS1";
-const SECOND_NS: i64 = 1_000_000_000;
 
 /// A statistic that is stored for each field, in the order of the chunks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -2,6 +2,8 @@
 
 // A test that cannot continue has failed.
 #![allow(clippy::unwrap_used)]
+// Tests may use `Path::exists`.
+#![allow(clippy::disallowed_methods)]
 
 mod anti_entropy;
 mod backfills;

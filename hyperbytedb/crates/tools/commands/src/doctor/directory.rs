@@ -2,12 +2,12 @@
 
 use std::collections::HashSet;
 use std::fs;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use client::output::CommandError;
 use doctor::dashboard::Dashboards;
 use doctor::skipped::SkippedInput;
+use walkdir::WalkDir;
 
 /// Reads a file, or the `.json` files in a directory and its subdirectories. Unreadable files and directories are
 /// recorded as skipped.
@@ -17,18 +17,29 @@ use doctor::skipped::SkippedInput;
 pub fn load_dashboards(root: &Path) -> Result<Dashboards, CommandError> {
     fs::metadata(root).map_err(|error| format!("{}: {error}", root.display()))?;
     let mut dashboards = Dashboards::default();
-    // Symbolic links are followed, and may form a cycle or lead to a file twice.
+    // Symbolic links are followed, and may lead to a file twice. Hidden entries, such as `.git`, are left out.
     let mut visited = HashSet::new();
-    let mut pending = vec![root.to_path_buf()];
-    while let Some(path) = pending.pop() {
-        if !visited.insert(path.canonicalize().unwrap_or_else(|_| path.clone())) {
+    let entries = WalkDir::new(root)
+        .follow_links(true)
+        .sort_by_file_name()
+        .into_iter()
+        .filter_entry(|entry| entry.depth() == 0 || !entry.is_hidden())
+        .filter(|entry| !entry.as_ref().is_ok_and(|entry| entry.file_type().is_dir()));
+
+    for entry in entries {
+        let path = match &entry {
+            Ok(entry) => entry.path(),
+            Err(error) if error.loop_ancestor().is_some() => continue,
+            Err(error) => error.path().unwrap_or(root),
+        };
+        if !visited.insert(path.canonicalize().unwrap_or_else(|_| path.into())) {
             continue;
         }
-        let outcome = if path.is_dir() {
-            let entries = sorted_entries(&path).map_err(CommandError::from);
-            entries.map(|entries| pending.extend(entries.into_iter().rev()))
-        } else {
-            add_file(&mut dashboards, root, &path)
+
+        let outcome = match entry.as_ref().err().and_then(walkdir::Error::io_error) {
+            Some(error) if path.is_dir() => Err(error.to_string().into()),
+            // A broken link matters only if its name is that of a dashboard.
+            _ => add_file(&mut dashboards, root, path),
         };
         if let Err(error) = outcome {
             let skipped = SkippedInput::new(path.display().to_string(), "", error);
@@ -36,19 +47,6 @@ pub fn load_dashboards(root: &Path) -> Result<Dashboards, CommandError> {
         }
     }
     Ok(dashboards)
-}
-
-/// The sorted entries of a directory, without hidden ones such as `.git`.
-fn sorted_entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut paths = Vec::new();
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        if !entry.file_name().as_encoded_bytes().starts_with(b".") {
-            paths.push(entry.path());
-        }
-    }
-    paths.sort();
-    Ok(paths)
 }
 
 fn add_file(dashboards: &mut Dashboards, root: &Path, path: &Path) -> Result<(), CommandError> {

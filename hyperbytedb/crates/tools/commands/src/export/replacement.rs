@@ -12,6 +12,7 @@ use std::io::{self, ErrorKind, Seek};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
+use plumbing::files::may_exist;
 use rustix::fs::{Mode, OFlags, fgetxattr};
 use rustix::process::geteuid;
 use tempfile::{NamedTempFile, PersistError, TempPath};
@@ -77,7 +78,7 @@ impl Replacement {
             return Ok(());
         };
         // Over a network, a rename can take effect although it reports a failure.
-        if !new.path().exists() && is_file_at(new.as_file(), &path)? {
+        if !may_exist(new.path()) && is_file_at(new.as_file(), &path)? {
             return Ok(());
         }
 

@@ -2,8 +2,9 @@
 
 use client::output::{escape_line, format_bytes, format_count, format_time};
 use influxql::quote_ident;
+use plumbing::shell::shell_flag;
 use points::calendar::rfc3339;
-use storage::{DamagedFile, VerifiedFiles, config_flag, shell_flag};
+use storage::{DamagedFile, VerifiedFiles, config_flag};
 
 use super::backups::MergeSource;
 use super::{Loss, RepairCommand};

@@ -12,8 +12,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use client::output::{CommandError, warn};
+use plumbing::shell::shell_flag;
 use storage::backup::{self, CatalogState, Manifest, OldFile, OldFileKind, WalState};
-use storage::{Engine, EngineConfig, StorageError, merge_command, shell_flag};
+use storage::{Engine, EngineConfig, StorageError, merge_command};
 use tempfile::TempDir;
 
 pub(super) use self::layout::OldDirectories;

@@ -153,7 +153,7 @@ fn fetch_file(
         },
         Err(error) => error.to_string(),
     };
-    if destination.exists() {
+    if destination.try_exists()? {
         fs::remove_file(&destination)?;
     }
 

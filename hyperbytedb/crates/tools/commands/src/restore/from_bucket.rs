@@ -140,7 +140,7 @@ impl Staging {
         let roots = [&node.data_dir, &node.meta_dir].map(|directory| directory.join(STAGING_DIR));
         for root in &roots {
             // An attempt that was killed has left it.
-            if root.exists() {
+            if root.try_exists()? {
                 fs::remove_dir_all(root)?;
             }
         }

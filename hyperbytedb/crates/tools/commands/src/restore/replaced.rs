@@ -9,8 +9,9 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use client::output::{CommandError, format_bytes, format_count, print};
+use plumbing::shell::shell_flag;
 use storage::backup::{Manifest, ReplacedCatalog, create_numbered_directory, is_set_aside};
-use storage::{EngineConfig, is_finished_data_file, merge_command, set_aside_command, shell_flag};
+use storage::{EngineConfig, is_finished_data_file, merge_command, set_aside_command};
 
 use crate::node_directories::{REPLACED_DIR, node_entries, remove_empty_parents, remove_entries};
 

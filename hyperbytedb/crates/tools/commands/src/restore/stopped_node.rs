@@ -8,6 +8,7 @@ use client::output::{CommandError, format_count, print, report_outcome, warn};
 use config::Config;
 use daemon::directory_owners::DirectoryOwners;
 use influxql::quote_ident;
+use plumbing::files::may_exist;
 use storage::backup::{self, Manifest, ReplacedCatalog};
 use storage::{Database, DirectoryLock, ResourceId, Streams};
 use storage_settings::mirror_settings;
@@ -93,7 +94,7 @@ pub(super) fn restore_node(command: &RestoreCommand, config: &Config) -> Result<
 
     // None of the node's data is removed until the whole backup has arrived intact.
     let staging_dir = config.data_dir.join(STAGING_DIR);
-    if staging_dir.exists() {
+    if may_exist(&staging_dir) {
         fs::remove_dir_all(&staging_dir)?;
     }
     fs::create_dir_all(&staging_dir)?;

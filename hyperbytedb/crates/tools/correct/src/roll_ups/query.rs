@@ -9,11 +9,11 @@ use influxql::ast::{
 };
 use influxql::{Reach, TIME_MAX, TIME_MIN, parse_statement, quote_ident};
 use points::TimeSpan;
+pub use points::calendar::HOUR_NS;
 
 use crate::node::rfc3339;
 use crate::statement::{SourcePattern, compile_regex};
 
-pub const HOUR_NS: i64 = 3_600_000_000_000;
 const LONGEST_MONTH_NS: i64 = 31 * 24 * HOUR_NS;
 
 /// A retention policy of any database.

@@ -10,14 +10,13 @@ use chrono::NaiveDate;
 use influxql::ast::{BinaryOp, Expr};
 use influxql::{find_zone, split_condition};
 use points::TimeSpan;
+use points::calendar::{HOUR_NS, SECOND_NS};
 use regex::Regex;
 
 use super::term::{MAX_DEPTH, without_parentheses};
 use crate::error::{StatementError, TimeSlip};
 use crate::node::rfc3339;
 
-const SECOND_NS: i64 = 1_000_000_000;
-const HOUR_NS: i64 = 3600 * SECOND_NS;
 /// The times until April 1970, which a timestamp in seconds, milliseconds or microseconds gives without its unit.
 const EARLY_1970: Range<i64> = 0..10_000_000 * SECOND_NS;
 /// The years from 1973 to 2255, in seconds.

@@ -14,6 +14,7 @@ use daemon::directory_owners::hand_over;
 use migrate::RunOutput;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use walkdir::WalkDir;
 
 use super::{CopyError, io_error};
 use crate::temporary_node::pause;
@@ -151,7 +152,13 @@ impl Staging {
 
     /// The size in bytes of what earlier attempts have left.
     pub fn size(&self) -> u64 {
-        size(&self.path)
+        WalkDir::new(&self.path)
+            .into_iter()
+            .flatten()
+            .flat_map(|entry| entry.metadata())
+            .filter(|metadata| !metadata.is_dir())
+            .map(|metadata| metadata.len())
+            .sum()
     }
 
     /// Removes what earlier attempts have left.
@@ -162,7 +169,7 @@ impl Staging {
         fs::create_dir(&discarded).map_err(io_error(&discarded))?;
         for name in ["meta", "wal", "files"] {
             let path = self.path.join(name);
-            if path.exists() {
+            if path.try_exists().map_err(io_error(&path))? {
                 fs::rename(&path, discarded.join(name)).map_err(io_error(&path))?;
             }
         }
@@ -200,14 +207,4 @@ fn remove_directory(path: &Path) -> Result<(), CopyError> {
 
 fn sync(directory: &Path) -> io::Result<()> {
     File::open(directory)?.sync_all()
-}
-
-fn size(path: &Path) -> u64 {
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    entries
-        .map(|entry| match entry.metadata() {
-            Ok(metadata) if metadata.is_dir() => size(&entry.path()),
-            metadata => metadata.map_or(0, |metadata| metadata.len()),
-        })
-        .sum()
 }

@@ -5,6 +5,8 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{PermissionsExt, fchown};
 use std::path::Path;
 
+use plumbing::files::{AfterPowerCut, replace_file};
+
 use super::error::{MachineError, io_error};
 
 /// Who may read a file of root's.
@@ -20,23 +22,17 @@ pub(super) fn write(
     readers: Readers,
 ) -> Result<(), MachineError> {
     let path = path.as_ref();
-    let temporary = path.with_added_extension("new");
     let (group, mode) = match readers {
         Readers::All => (None, 0o644),
         Readers::Group(group) => (Some(group), 0o640),
     };
 
-    let written = File::create(&temporary).and_then(|mut file| {
-        fchown(&file, None, group)?;
+    replace_file(path, AfterPowerCut::New, |file| {
+        fchown(&*file, None, group)?;
         file.set_permissions(Permissions::from_mode(mode))?;
-        file.write_all(content)?;
-        file.sync_all()
-    });
-    if let Err(error) = written {
-        let _ignored = fs::remove_file(&temporary);
-        return Err(io_error(path)(error));
-    }
-    rename(&temporary, path)
+        file.write_all(content)
+    })
+    .map_err(io_error(path))
 }
 
 pub(super) fn rename(from: &Path, to: &Path) -> Result<(), MachineError> {

@@ -9,6 +9,7 @@ use config::convert::set_key;
 use config::service::{self, InfluxdProcess, ServiceSettings};
 use config::volume::Account;
 use config::{AuthBasis, Config, ConfigError, ListenerSection};
+use plumbing::files::is_visible;
 use toml::Table;
 
 use super::error::{MachineError, io_error};
@@ -187,7 +188,7 @@ impl NodeSettings {
         }
 
         for (key, path) in inputs {
-            if Path::new(path).exists() && !may_read(account, Path::new(path))? {
+            if is_visible(path) && !may_read(account, Path::new(path))? {
                 return Err(MachineError::Unreadable {
                     key,
                     path: path.into(),

@@ -10,6 +10,7 @@ use config::service::{self, ServiceSettings};
 use config::volume::Account;
 use migrate::SourceChoices;
 use nix::unistd::{Group, User};
+use plumbing::files::is_visible;
 
 use super::error::MachineError;
 use super::node_settings::NodeSettings;
@@ -81,7 +82,10 @@ impl Preparation {
         }
 
         let root = &place.root;
-        let disk = root.ancestors().find(|path| path.exists()).unwrap_or(root);
+        let disk = root
+            .ancestors()
+            .find(|path| is_visible(path))
+            .unwrap_or(root);
         if let Some(lack) = LackOfSpace::find(disk, source.survey.bytes, &node.config)? {
             let root = place.root;
             return Err(MachineError::NoSpace { root, lack });

@@ -3,86 +3,83 @@
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use config::service::InfluxdProcess;
 use nix::unistd::{Uid, User};
+use procfs::ProcResult;
+use procfs::net::{self, TcpState};
+use procfs::process::{FDTarget, Process, all_processes};
 
 use super::error::{MachineError, io_error};
 use super::start_watch::Activity;
 use super::systemd::Service;
 
 pub(super) fn find_influxd(service: &Service) -> Result<InfluxdProcess, MachineError> {
-    let directory = find_directory(service)?
+    let process = processes_of(service)
+        .map_err(io::Error::other)
+        .map_err(io_error("/proc"))?
+        .find(is_influxd)
         .ok_or_else(|| MachineError::NoInfluxDbProcess(service.0.clone()))?;
+    let directory = Path::new("/proc").join(process.pid.to_string());
 
     if is_confined(&directory).map_err(io_error(&directory))? {
         return Err(MachineError::Confined(service.0.clone()));
     }
-    read_process(&directory).map_err(io_error(&directory))
+    read_process(&process, &directory)
+        .map_err(io::Error::other)
+        .map_err(io_error(&directory))
 }
 
 /// What a service does that has run its command.
 pub(super) fn find_activity(service: &Service) -> Activity {
-    if matches!(find_directory(service), Ok(Some(_))) {
+    let processes: Vec<Process> = processes_of(service).into_iter().flatten().collect();
+    if processes.iter().any(is_influxd) {
         return Activity::Influxd;
     }
 
-    let ids: Vec<u32> = fs::read_dir("/proc")
-        .into_iter()
-        .flatten()
-        .flatten()
-        .filter(|entry| is_in_service(&entry.path(), service))
-        .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-        .collect();
-    let child = ids.iter().max().copied().filter(|_| ids.len() > 1);
+    let child = processes
+        .iter()
+        .map(|process| process.pid.cast_unsigned())
+        .max()
+        .filter(|_| processes.len() > 1);
     Activity::Script { child }
 }
 
 /// Returns true if a program listens on this TCP port of all addresses, of IPv4 or of IPv6.
 pub(super) fn is_port_open_on_all_addresses(port: u16) -> bool {
-    const LISTENING: &str = "0A";
-
-    let suffix = format!(":{port:04X}");
-    let is_open = |line: &str| {
-        let columns: Vec<&str> = line.split_whitespace().collect();
-        let [_, local_address, _, LISTENING, ..] = columns[..] else {
-            return false;
-        };
-        local_address
-            .strip_suffix(&suffix)
-            .is_some_and(|address| address.bytes().all(|digit| digit == b'0'))
-    };
-
     // A kernel without IPv6 lacks the second table.
-    ["/proc/net/tcp", "/proc/net/tcp6"]
-        .iter()
-        .filter_map(|table| fs::read_to_string(table).ok())
-        .any(|table| table.lines().any(is_open))
+    [net::tcp(), net::tcp6()]
+        .into_iter()
+        .flatten()
+        .flatten()
+        .filter(|socket| socket.state == TcpState::Listen)
+        .any(|socket| {
+            socket.local_address.port() == port && socket.local_address.ip().is_unspecified()
+        })
 }
 
-fn find_directory(service: &Service) -> Result<Option<PathBuf>, MachineError> {
-    let directory = fs::read_dir("/proc")
-        .map_err(io_error("/proc"))?
-        .filter_map(|entry| Some(entry.ok()?.path()))
-        .find(|directory| is_influxd(directory) && is_in_service(directory, service));
-    Ok(directory)
+fn processes_of(service: &Service) -> ProcResult<impl Iterator<Item = Process>> {
+    let suffix = format!("/{}", service.0);
+    let is_in_service = move |process: &Process| {
+        process.cgroups().is_ok_and(|groups| {
+            groups
+                .0
+                .iter()
+                .any(|group| group.pathname.ends_with(&suffix))
+        })
+    };
+    Ok(all_processes()?.flatten().filter(is_in_service))
 }
 
 /// The program counts, and not the name by which it was called, which a link to this program has too. The name has a suffix
 /// once an upgrade has replaced the file.
-fn is_influxd(directory: &Path) -> bool {
-    fs::read_link(directory.join("exe")).is_ok_and(|program| {
+fn is_influxd(process: &Process) -> bool {
+    process.exe().is_ok_and(|program| {
         program
             .file_name()
             .is_some_and(|name| name.as_encoded_bytes().starts_with(b"influxd"))
     })
-}
-
-fn is_in_service(directory: &Path, service: &Service) -> bool {
-    let suffix = format!("/{}", service.0);
-    fs::read_to_string(directory.join("cgroup"))
-        .is_ok_and(|groups| groups.lines().any(|group| group.ends_with(&suffix)))
 }
 
 /// Returns true if the paths or the addresses in the settings of a process would mean something else to the node.
@@ -97,37 +94,35 @@ fn is_confined(directory: &Path) -> io::Result<bool> {
     Ok(false)
 }
 
-fn read_process(directory: &Path) -> io::Result<InfluxdProcess> {
-    let read_list = |name: &str| -> io::Result<Vec<String>> {
-        let bytes = fs::read(directory.join(name))?;
-        Ok(String::from_utf8_lossy(&bytes)
-            .split_terminator('\0')
-            .map(str::to_string)
-            .collect())
-    };
-
-    let environment = read_list("environ")?
+fn read_process(process: &Process, directory: &Path) -> ProcResult<InfluxdProcess> {
+    // `Process::cmdline` leaves out empty arguments, so `-config ""` would take the next one as its value.
+    let arguments = String::from_utf8_lossy(&fs::read(directory.join("cmdline"))?)
+        .split_terminator('\0')
+        .skip(1)
+        .map(str::to_string)
+        .collect();
+    let environment = process
+        .environ()?
         .iter()
-        .filter_map(|variable| variable.split_once('='))
-        .map(|(name, value)| (name.to_string(), value.to_string()))
+        .map(|(name, value)| (name.display().to_string(), value.display().to_string()))
         .collect();
     // A file may be closed while the list is read.
-    let open_files = fs::read_dir(directory.join("fd"))?
-        .filter_map(|entry| fs::read_link(entry.ok()?.path()).ok())
+    let open_files = process
+        .fd()?
+        .filter_map(|file| match file.ok()?.target {
+            FDTarget::Path(path) => Some(path),
+            _ => None,
+        })
         .collect();
-    let working_directory = fs::read_link(directory.join("cwd"))?;
 
+    let working_directory = process.cwd()?;
+    let user = User::from_uid(Uid::from_raw(process.uid()?)).map_err(io::Error::from)?;
     Ok(InfluxdProcess {
-        arguments: read_list("cmdline")?.into_iter().skip(1).collect(),
+        arguments,
         environment,
         // InfluxDB falls back on its working directory too.
-        home: find_home(directory)?.unwrap_or_else(|| working_directory.clone()),
+        home: user.map_or_else(|| working_directory.clone(), |user| user.dir),
         working_directory,
         open_files,
     })
-}
-
-fn find_home(directory: &Path) -> io::Result<Option<PathBuf>> {
-    let user = Uid::from_raw(fs::metadata(directory)?.uid());
-    Ok(User::from_uid(user)?.map(|user| user.dir))
 }

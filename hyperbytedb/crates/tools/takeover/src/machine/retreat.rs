@@ -8,6 +8,7 @@ use std::{fmt, fs};
 use client::output::{print, warn};
 use config::Config;
 use config::volume::{Account, is_vacant};
+use plumbing::files::{is_visible, may_exist};
 
 use super::error::{MachineError, io_error};
 use super::files::{self, Readers};
@@ -86,7 +87,7 @@ pub(super) fn check_way_back(journal: &Journal) -> Result<(), MachineError> {
             journal.influxdb.0
         ));
     }
-    if let Some(path) = journal.influxdb_paths.iter().find(|path| !path.exists()) {
+    if let Some(path) = journal.influxdb_paths.iter().find(|path| !is_visible(path)) {
         return refuse(format!(
             "{} is gone; restore InfluxDB's files, and repeat the command",
             path.display()
@@ -185,7 +186,7 @@ fn wait_for_influxdb(journal: &Journal) -> Result<InfluxDbState, MachineError> {
 
 fn clean_up(journal: &Journal) -> Result<(), MachineError> {
     let aside = journal.aside_directory();
-    let has_data = aside.exists()
+    let has_data = may_exist(&aside)
         || NODE_ENTRIES
             .iter()
             .any(|name| !is_vacant(&journal.root.join(name)));
@@ -223,13 +224,17 @@ fn move_data_aside(journal: &Journal, aside: &Path, account: Account) -> Result<
     lchown(aside, Some(account.user), Some(account.group)).map_err(io_error(aside))?;
 
     // A second attempt may find the node's file restored already.
-    if !aside.join(ASIDE_FILE).exists() {
+    if !aside
+        .join(ASIDE_FILE)
+        .try_exists()
+        .map_err(io_error(aside))?
+    {
         let readers = Readers::Group(account.group);
         let last_file = fs::read(NODE_FILE).map_err(io_error(NODE_FILE))?;
         files::write(aside.join("node.toml"), &last_file, readers)?;
 
         // The owner may have changed these since, and they need not exist anywhere else.
-        for copy in journal.copies.iter().filter(|copy| copy.exists()) {
+        for copy in journal.copies.iter().filter(|copy| may_exist(copy)) {
             let content = fs::read(copy).map_err(io_error(copy))?;
             files::write(
                 aside.join(copy.file_name().unwrap_or_default()),
@@ -245,7 +250,12 @@ fn move_data_aside(journal: &Journal, aside: &Path, account: Account) -> Result<
     }
 
     for name in NODE_ENTRIES.iter().rev() {
-        if journal.root.join(name).exists() {
+        if journal
+            .root
+            .join(name)
+            .try_exists()
+            .map_err(io_error(&journal.root))?
+        {
             files::rename(&journal.root.join(name), &aside.join(name))?;
         }
     }

@@ -10,6 +10,7 @@ use client::output::{print, warn};
 use commands::health::local_endpoint;
 use config::Config;
 use migrate::RunOutput;
+use plumbing::files::may_exist;
 
 use super::error::{MachineError, io_error};
 use super::files::{self, Readers};
@@ -102,7 +103,7 @@ fn copy_data(
 ) -> Result<CopySource, MachineError> {
     let root = &preparation.root;
     let account = preparation.account;
-    if preparation.is_root_new || !root.exists() {
+    if preparation.is_root_new || !may_exist(root) {
         files::create_directory(root, 0o700)?;
         lchown(root, Some(account.user), Some(account.group)).map_err(io_error(root))?;
     }
@@ -130,7 +131,7 @@ fn copy_data(
 
     // The node's own directory may be a mount point, which a rename cannot replace.
     for name in NODE_ENTRIES {
-        if target.join(name).exists() {
+        if target.join(name).try_exists().map_err(io_error(&target))? {
             files::rename(&target.join(name), &root.join(name))?;
         }
     }

@@ -4,13 +4,13 @@
 //! Season 0 is mid-January 2025, season 1 is mid-July 2025, and so on. Two consecutive seasons therefore show both the
 //! zone's abbreviation for winter and the one for summer.
 
+use points::calendar::WEEK_NS;
 use time_zones::Zone;
 
-use super::SECOND;
+use super::SECOND_NS;
 
-const FIRST_SEASON: i64 = 1_736_899_200 * SECOND;
-const HALF_YEAR: i64 = 15_778_476 * SECOND;
-const WEEK: i64 = 7 * 86_400 * SECOND;
+const FIRST_SEASON: i64 = 1_736_899_200 * SECOND_NS;
+const HALF_YEAR: i64 = 15_778_476 * SECOND_NS;
 
 /// Returns true if any zone has this abbreviation.
 pub(super) fn is_known_abbreviation(word: &str) -> bool {
@@ -29,7 +29,7 @@ pub(super) fn former_offset(zone: Zone, abbreviation: &str, time: i64) -> Option
 
     // The date of a clock change varies by a week between years.
     let same_date = FIRST_SEASON + elapsed % (2 * HALF_YEAR);
-    [same_date - WEEK, same_date + WEEK]
+    [same_date - WEEK_NS, same_date + WEEK_NS]
         .into_iter()
         .find(|time| zone.uses_abbreviation(abbreviation, *time))
         .map(|time| zone.offsets().offset(time))

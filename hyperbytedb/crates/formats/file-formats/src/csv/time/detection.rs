@@ -10,7 +10,7 @@ use super::improbable;
 use super::period::PeriodDetector;
 use super::year_first::YearFirstCheck;
 use super::zone::{ParsedTime, TimeError, TimeZoneSpec};
-use super::{RepeatedHours, SECOND, TimeFormat, TimePattern, names_utc, plausible_coarse_unit};
+use super::{RepeatedHours, SECOND_NS, TimeFormat, TimePattern, names_utc, plausible_coarse_unit};
 use crate::csv::error::ExampleCell;
 use crate::csv::overwrites::DuplicateFilter;
 use crate::csv::row_buffer::RowBuffer;
@@ -196,7 +196,7 @@ impl TimeDetector {
             candidates: formats.iter().map(candidate).collect(),
             formats,
             has_precision: unit.is_some(),
-            now_ns: Utc::now().timestamp().saturating_mul(SECOND),
+            now_ns: Utc::now().timestamp().saturating_mul(SECOND_NS),
             checks_periods: !options.period_start
                 && !matches!(explicit_format, Some(TimeFormat::Pattern(_))),
             supporting_rows: 0,

@@ -3,7 +3,7 @@
 use chrono::Datelike;
 use points::calendar::DAY_NS;
 
-use super::{DateOrder, SECOND, TimeFormat, has_short_year, plausible_coarse_unit};
+use super::{DateOrder, SECOND_NS, TimeFormat, has_short_year, plausible_coarse_unit};
 use crate::csv::error::{CsvError, ExampleCell};
 use crate::csv::row_buffer::RowBuffer;
 
@@ -53,7 +53,7 @@ pub(super) fn far_ahead(
     let name = if is_day_first { &day_first } else { format }.option_value(text);
 
     let other_reading = match format {
-        TimeFormat::Unix(SECOND) => {
+        TimeFormat::Unix(SECOND_NS) => {
             "--time-format 'labview' if it counts from 1904, or ".to_string()
         }
         TimeFormat::Unix(_) => String::new(),

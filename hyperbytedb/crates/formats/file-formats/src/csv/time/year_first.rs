@@ -3,12 +3,13 @@
 //! By convention, such dates start with the day. Read that way, however, the days of one month become 31 years.
 
 use points::TimeSpan;
+use points::calendar::DAY_NS;
 
+use super::TimeFormat;
 use super::date::DateOrder;
 use super::zone::{TimeError, TimeZoneSpec};
-use super::{SECOND, TimeFormat};
 
-const DECADE_NS: i64 = 3652 * 86_400 * SECOND;
+const DECADE_NS: i64 = 3652 * DAY_NS;
 /// The order is in doubt if the times span this many times longer with the day first.
 const MIN_SPAN_RATIO: i64 = 3;
 

@@ -3,7 +3,7 @@
 use chrono::{DateTime, Datelike, NaiveDateTime, NaiveTime, TimeDelta};
 use time_zones::{ClockOffset, Zone};
 
-use super::SECOND;
+use super::SECOND_NS;
 use super::abbreviation::former_offset;
 use crate::csv::number::is_digits;
 
@@ -103,7 +103,7 @@ impl TimeZoneSpec {
             Self::Named(zone) => zone,
             Self::Fixed(_) if abbreviation.is_some() => return Err(TimeError::WrongAbbreviation),
             Self::Fixed(offset_seconds) => {
-                return to_instant(local, i64::from(offset_seconds) * SECOND)
+                return to_instant(local, i64::from(offset_seconds) * SECOND_NS)
                     .map(ParsedTime::Exact);
             }
         };
@@ -135,7 +135,7 @@ impl TimeZoneSpec {
     pub fn local(self, time: i64) -> NaiveDateTime {
         let offset = match self {
             Self::Named(zone) => zone.offsets().offset(time),
-            Self::Fixed(offset_seconds) => i64::from(offset_seconds) * SECOND,
+            Self::Fixed(offset_seconds) => i64::from(offset_seconds) * SECOND_NS,
         };
         DateTime::from_timestamp_nanos(time.saturating_add(offset)).naive_utc()
     }

@@ -13,6 +13,7 @@ use std::num::NonZero;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
+use plumbing::files::is_visible;
 use rustix::fs::{AtFlags, Dir, FileType, Mode, OFlags, openat, statat};
 use rustix::io::Errno;
 
@@ -105,7 +106,7 @@ impl DirectoryListing {
         let unlisted: HashMap<String, String> = cataloged
             .filter(|path| self.is_missing(path))
             .flat_map(|path| [path.to_string(), format!("{path}{EVICTED_SUFFIX}")])
-            .filter(|path| self.root.join(path).exists())
+            .filter(|path| is_visible(self.root.join(path)))
             .map(|path| (path.to_ascii_lowercase(), path))
             .collect();
         if unlisted.is_empty() {

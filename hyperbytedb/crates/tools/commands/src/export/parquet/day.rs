@@ -9,12 +9,12 @@ use client::connection::encode_parameter;
 use client::output::CommandError;
 use export_formats::{NO_POINTS, PARTITION_KEYS};
 use percent_encoding::percent_decode_str;
+use points::calendar::DAY_NS;
 
 use crate::export::read_export;
 use crate::export::session::ExportSession;
 
 pub const FILE_NAME: &str = "points.parquet";
-const DAY_NS: i64 = 86_400_000_000_000;
 /// The last bytes of a Parquet file.
 const MAGIC: &[u8] = b"PAR1";
 /// The characters that Hive percent-encodes in directory names, in addition to control characters.

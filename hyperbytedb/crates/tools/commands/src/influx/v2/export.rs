@@ -169,7 +169,7 @@ fn write(call: &Call<'_>, export: Export) -> Result {
     let template = if is_json {
         format!("{:#}\n", Value::Array(export.resources))
     } else {
-        to_yaml(&export.resources)
+        to_yaml(&export.resources)?
     };
     match file {
         Some(file) => fs::write(file, template).map_err(|error| format!("{file}: {error}"))?,

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use client::output::warn;
 use import::{BucketWrite, InputFormat, InputPart, SkippedLines};
+use plumbing::files::is_visible;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::Result;
@@ -129,7 +130,7 @@ fn list_inputs(
         None | Some("-") => paths.push("-"),
         Some(text) if text.starts_with('@') => paths.push(&text[1..]),
         // Otherwise a misspelt `dryrun` or a file name would be one bad row, which `--skipRowOnError` forgives.
-        Some(text) if is_single_word(text) || Path::new(text).exists() => {
+        Some(text) if is_single_word(text) || is_visible(text) => {
             return Err(
                 "the argument is neither a point nor a row: use `dryrun` for a dry run, or @FILE for a file"
                     .into()

@@ -6,10 +6,11 @@ use std::path::PathBuf;
 use chrono::DateTime;
 use clap::Args;
 use client::output::{CommandError, shell_quote};
+use plumbing::shell::shell_flag;
 use points::calendar::rfc3339;
 use points::{TagSet, TimeSpan};
 use storage::backup::{Manifest, ManifestTable};
-use storage::{Database, FileEntry, Policy, shell_flag};
+use storage::{Database, FileEntry, Policy};
 
 use crate::restore::RestoreCommand;
 

@@ -6,6 +6,7 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use dashboards::Template;
+use walkdir::WalkDir;
 
 use super::remote;
 use crate::go_flags::FlagError;
@@ -93,8 +94,8 @@ fn find_files(argument: &str, recurses: bool) -> Result<Vec<PathBuf>> {
         return Ok(vec![path.to_path_buf()]);
     }
 
-    let mut files = Vec::new();
-    add_directory(&mut files, path, recurses).map_err(|error| format!("{argument}: {error}"))?;
+    let mut files =
+        list_directory(path, recurses).map_err(|error| format!("{argument}: {error}"))?;
     if files.is_empty() {
         let advice = if recurses {
             ""
@@ -110,20 +111,19 @@ fn find_files(argument: &str, recurses: bool) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-fn add_directory(files: &mut Vec<PathBuf>, directory: &Path, recurses: bool) -> io::Result<()> {
-    for entry in fs::read_dir(directory)? {
-        let entry = entry?;
-        let path = entry.path();
+/// A link to a directory is not followed, since it may form a circle.
+fn list_directory(directory: &Path, recurses: bool) -> io::Result<Vec<PathBuf>> {
+    let entries = WalkDir::new(directory)
+        .max_depth(if recurses { usize::MAX } else { 1 })
+        .into_iter()
         // A repository has `.github`, and a volume of Kubernetes has a second copy of each file in `..data`.
-        if entry.file_name().as_encoded_bytes().starts_with(b".") {
-            continue;
-        }
+        .filter_entry(|entry| entry.depth() == 0 || !entry.is_hidden());
 
+    let mut files = Vec::new();
+    for entry in entries {
+        let path = entry?.into_path();
         let extension = path.extension().unwrap_or_default();
-        // A link to a directory is not followed, since it may form a circle.
-        if recurses && entry.file_type()?.is_dir() {
-            add_directory(files, &path, recurses)?;
-        } else if !path.is_dir()
+        if !path.is_dir()
             && EXTENSIONS
                 .iter()
                 .any(|known| extension.eq_ignore_ascii_case(known))
@@ -131,5 +131,5 @@ fn add_directory(files: &mut Vec<PathBuf>, directory: &Path, recurses: bool) -> 
             files.push(path);
         }
     }
-    Ok(())
+    Ok(files)
 }

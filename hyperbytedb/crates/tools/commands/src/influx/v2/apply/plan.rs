@@ -201,12 +201,7 @@ fn refuse_unsupported_kinds(files: &TemplateFiles) -> Result {
         .collect();
     let filters: BTreeSet<String> = unsupported
         .iter()
-        .map(|resource| {
-            format!(
-                "--filter {}",
-                shell_quote(&format!("kind={}", resource.kind_name))
-            )
-        })
+        .map(|resource| format!("--filter kind={}", shell_quote(&resource.kind_name)))
         .collect();
     let filters: Vec<String> = filters.into_iter().collect();
     let alert_advice = if unsupported

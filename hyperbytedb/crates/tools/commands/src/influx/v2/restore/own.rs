@@ -5,6 +5,7 @@ use std::path::Path;
 
 use api_types::{BucketBody, RetentionRule, RuleType};
 use client::output::{PartialFailure, print};
+use points::calendar::SECOND_NS;
 use serde::Deserialize;
 use storage::backup::Manifest;
 use storage::{Bucket, Mapping};
@@ -17,8 +18,6 @@ use crate::influx::v2::buckets::place;
 use crate::influx::v2::call::Call;
 use crate::restore::write_policy;
 use crate::store::FileStore;
-
-const NS_PER_SECOND: i64 = 1_000_000_000;
 
 /// A bucket of a backup that is to be restored.
 struct SelectedBucket<'a> {
@@ -140,8 +139,8 @@ fn copy_buckets(
         ));
         let rule = RetentionRule {
             kind: RuleType::Expire,
-            every_seconds: Some(bucket.policy.duration_ns / NS_PER_SECOND),
-            shard_group_duration_seconds: Some(bucket.policy.shard_duration_ns / NS_PER_SECOND),
+            every_seconds: Some(bucket.policy.duration_ns / SECOND_NS),
+            shard_group_duration_seconds: Some(bucket.policy.shard_duration_ns / SECOND_NS),
         };
         created.create(&BucketBody {
             org_id: None,
