@@ -23,6 +23,8 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Value>, TemplateError> {
         // Names such as `007` and `2024_01` keep their spelling.
         leading_zero_numbers_as_strings: true,
         allow_numeric_underscores: false,
+        // A key is a text, even if it is `null`.
+        null_as_string: true,
         with_snippet: false,
         budget: serde_saphyr::budget! {
             max_depth: MAX_DEPTH,

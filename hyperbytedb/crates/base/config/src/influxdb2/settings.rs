@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Map, Value};
+use serde_saphyr::NonFiniteFloatPolicy;
 
 use self::Effect::{Needless, Read, Unread};
 use crate::convert::display_value;
@@ -207,7 +208,13 @@ fn parse(text: &str, extension: &str) -> Result<Vec<(String, String)>, String> {
                 .collect()
         }
         _ => {
-            let options = serde_saphyr::options! { strict_booleans: true };
+            let options = serde_saphyr::options! {
+                strict_booleans: true,
+                // An id such as `123e456` is too large for a float, which must not stop the start.
+                non_finite_float_policy: NonFiniteFloatPolicy::AsString,
+                // The library would read `007` as 7.0.
+                leading_zero_numbers_as_strings: true,
+            };
             let documents: Vec<Map<String, Value>> =
                 serde_saphyr::from_str_multiple_with_options(text, options)
                     .map_err(|_| invalid("YAML"))?;
@@ -280,6 +287,14 @@ mod tests {
             let error = from_file(&directory.path().join(name)).unwrap_err();
             assert!(error.contains(name) && !error.contains("secret"), "{error}");
         }
+    }
+
+    #[test]
+    fn yaml_value_that_only_resembles_a_float_is_accepted() {
+        let entries = parse("a: 007\ninstance-id: 123e456", "yaml").unwrap();
+
+        assert_eq!(entries[0].1, "007");
+        assert_eq!(entries[1].0, "instance-id");
     }
 
     #[test]

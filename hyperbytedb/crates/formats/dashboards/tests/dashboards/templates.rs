@@ -60,6 +60,17 @@ spec:
 }
 
 #[test]
+fn yaml_key_that_is_spelt_null_is_a_text() {
+    let text = "apiVersion: influxdata.com/v2alpha1
+kind: Dashboard
+metadata: {name: d}
+spec: {null: a}
+";
+    let dashboards = json!(read_dashboards(text).unwrap());
+    assert_eq!(dashboards[0]["other"], json!({"null": "a"}));
+}
+
+#[test]
 fn dashboard_gets_the_variables_that_it_uses_and_prefers_those_of_its_own_file() {
     let other = json!([
         query_variable("pump", "of the other file"),
