@@ -70,7 +70,9 @@ pub(crate) fn reject_excess_tables(
                 },
                 part.times.len(),
             );
-rejected.numbers.reject_rows(position, 0..part.rows(), RejectionKind::MeasurementLimit);
+            rejected
+                .numbers
+                .reject_rows(position, 0..part.rows(), RejectionKind::MeasurementLimit);
         }
         fits
     });

@@ -152,7 +152,9 @@ impl WriteTarget {
                 )
             };
             rejected.add(RejectionKind::OldName, reason, part.times.len());
-rejected.numbers.reject_rows(position, 0..part.rows(), RejectionKind::OldName);
+            rejected
+                .numbers
+                .reject_rows(position, 0..part.rows(), RejectionKind::OldName);
             false
         });
     }
