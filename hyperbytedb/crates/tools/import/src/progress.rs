@@ -188,7 +188,8 @@ impl ProgressFile {
             },
         };
         let json = serde_json::to_vec(&saved)?;
-        replace_file(&self.path, AfterPowerCut::OldOrNew, |file| {
+        // A sync would delay every batch, and a damaged file only makes the import start over.
+        replace_file(&self.path, AfterPowerCut::Anything, |file| {
             file.write_all(&json)
         })
     }
