@@ -49,7 +49,7 @@ async function chooseDailyIncrease(page) {
 
 /** The tooltip's texts from the left of a chart to its right. */
 async function readingsOf(page, name) {
-  const plot = cellOf(page, name).locator('.u-over')
+  const plot = cellOf(page, name).locator('[aria-busy=false] .u-over')
   await plot.scrollIntoViewIfNeeded()
   const { x, y, width, height } = await plot.boundingBox()
 
@@ -146,7 +146,8 @@ export function dashboard_of_a_home_is_made_from_nothing_and_has_its_numbers_acr
     // The first of these days is whole, although the range begins at its noon.
     await setting(page, 'Time range').selectOption('Last 7 days')
     await cellOf(page, 'Daily use').getByText('still running').waitFor()
-    deepEqual((await readingsOf(page, 'Daily use')).slice(0, 2), ['24 kWh', '23 kWh'])
+    // The chart of the previous range stays until the new one replaces it.
+    await eventually(async () => (await readingsOf(page, 'Daily use')).slice(0, 2), ['24 kWh', '23 kWh'])
   }
   return withLines(browser, node, homeLines(), test, { timezoneId: 'Europe/Berlin' })
 }
