@@ -349,16 +349,25 @@ fn byte_stream_split_values(
     if count > non_null_count || plain.len() < non_null_count.checked_mul(8)? {
         return None;
     }
-    let streams: [&[u8]; 8] = std::array::from_fn(|byte| &plain[byte * non_null_count..][..count]);
-    let value = |index: usize| {
-        let bytes = streams.iter().enumerate();
-        bytes.fold(0, |value, (byte, stream)| {
-            value | i64::from(stream[index]) << (8 * byte)
-        })
-    };
+    let from = out.len();
+    out.resize(from + count, 0);
+    let values = &mut out[from..];
     vectorized(
         #[inline(always)]
-        || out.extend((0..count).map(value)),
+        move || {
+            // The compiler drops the checks of the indices only if it sees here that all lengths are equal.
+            let mut streams = [plain; 8];
+            for (byte, stream) in streams.iter_mut().enumerate() {
+                *stream = &plain[byte * non_null_count..][..values.len()];
+            }
+            for (index, value) in values.iter_mut().enumerate() {
+                let mut bits = 0;
+                for (byte, stream) in streams.iter().enumerate() {
+                    bits |= i64::from(stream[index]) << (8 * byte);
+                }
+                *value = bits;
+            }
+        },
     );
     Some(())
 }
