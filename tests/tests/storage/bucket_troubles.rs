@@ -2,6 +2,7 @@
 
 mod exports;
 mod keys;
+mod promql;
 mod refusals;
 mod repair;
 mod skipped_files;

@@ -16,7 +16,12 @@ use storage::SeriesFilter;
 use self::selector_read::SelectorRead;
 use crate::PolicyReader;
 use crate::failure::{Failure, to_promql};
-use crate::selection::{Matchers, Source, time_span};
+use crate::selection::{MAX_METRICS_PER_SOURCE, Matchers, Source, time_span};
+
+/// The steps and the smallest read of all fields of a joined source take at most this fraction of the memory limit.
+const JOINED_DIVISOR: usize = 2;
+/// The memory of one field in the smallest read.
+const MIN_FIELD_BYTES: usize = 16 << 10;
 
 /// Where the series of one selector are.
 struct Selection {
@@ -88,7 +93,7 @@ impl<'a> NodeStorage<'a> {
                 {
                     let bytes = found.iter().map(Source::memory_bytes).sum();
                     self.memory.get_mut().grow(bytes)?;
-                    sources.extend(found);
+                    sources.extend(self.join_if_remote(found, selector));
                     break;
                 }
             }
@@ -104,6 +109,26 @@ impl<'a> NodeStorage<'a> {
             sources,
         });
         Ok(())
+    }
+
+    /// Each source of a measurement may download its files again. If some are only in a bucket, the sources therefore become
+    /// as few as the memory allows.
+    fn join_if_remote(&self, sources: Vec<Source>, selector: &Selector) -> Vec<Source> {
+        let [first, _, ..] = sources.as_slice() else {
+            return sources;
+        };
+        let kept = self.snapshot.find(&first.table);
+        if !kept.is_some_and(|kept| kept.view(selector_span(selector)).has_evicted_files()) {
+            return sources;
+        }
+
+        let step_bytes = selector.step_count.saturating_mul(size_of::<f64>());
+        let metrics = self.policy.context.max_memory_bytes
+            / JOINED_DIVISOR
+            / step_bytes.saturating_add(MIN_FIELD_BYTES);
+        let count = (metrics / MAX_METRICS_PER_SOURCE).max(1);
+        let mut rest = sources.into_iter();
+        std::iter::from_fn(|| rest.by_ref().take(count).reduce(Source::joined)).collect()
     }
 }
 

@@ -18,7 +18,7 @@ use crate::metrics::{is_label, metric_name, possible_sources};
 pub const MILLISECOND_NS: i64 = 1_000_000;
 /// A read holds the rows and the steps of this many fields of a measurement at once. A row takes room for each of them, even
 /// if it has only one.
-const MAX_METRICS_PER_SOURCE: usize = 16;
+pub const MAX_METRICS_PER_SOURCE: usize = 16;
 /// The number of metrics that a warning suggests.
 const MAX_SUGGESTIONS: usize = 10;
 
@@ -150,6 +150,20 @@ impl Source {
             fields: Vec::new(),
             metrics: Vec::new(),
         }
+    }
+
+    /// Adds the metrics of another source of the same measurement.
+    pub fn joined(mut self, other: Self) -> Self {
+        let shift = |index: Option<usize>| Some(self.fields.len() + index?);
+        self.metrics
+            .extend(other.metrics.into_iter().map(|metric| Metric {
+                numbers: shift(metric.numbers),
+                booleans: shift(metric.booleans),
+                special_field: shift(metric.special_field),
+                ..metric
+            }));
+        self.fields.extend(other.fields);
+        self
     }
 
     pub fn memory_bytes(&self) -> usize {

@@ -360,6 +360,7 @@ impl Planner {
         self.selectors.push(Selector {
             matchers,
             time: windows.span(),
+            step_count: ends.count,
             keeps_markers,
         });
         Ok(Matrix { source, windows })

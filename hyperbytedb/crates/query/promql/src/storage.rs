@@ -27,6 +27,8 @@ impl Matcher {
 pub struct Selector {
     pub matchers: Vec<Matcher>,
     pub time: RangeInclusive<i64>,
+    /// The number of windows within that time.
+    pub step_count: usize,
     /// The markers stay for a plain selector, where they end the series, and are left out of a range.
     pub keeps_markers: bool,
 }
