@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
+use plumbing::files::walk_error;
 use rustix::fs::Mode;
 use rustix::process::umask;
 use walkdir::{DirEntry, WalkDir};
@@ -38,7 +39,7 @@ pub fn make_private(directory: &Path) {
 fn restrict_permissions(directory: &Path) -> io::Result<()> {
     for entry in WalkDir::new(directory).min_depth(1) {
         if let Err(error) = entry
-            .map_err(io::Error::from)
+            .map_err(walk_error)
             .and_then(|entry| restrict_entry(&entry))
         {
             tracing::debug!(directory = %directory.display(), %error, "cannot restrict the permissions of an entry");

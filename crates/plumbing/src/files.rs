@@ -59,6 +59,17 @@ pub fn replace_file(
     Ok(())
 }
 
+/// Names the path and the cause, which the library's own message leaves out.
+#[must_use]
+pub fn walk_error(error: walkdir::Error) -> io::Error {
+    match (error.path(), error.io_error()) {
+        (Some(path), Some(cause)) => {
+            io::Error::new(cause.kind(), format!("{}: {cause}", path.display()))
+        }
+        _ => error.into(),
+    }
+}
+
 /// Returns true if this process can see something at a path. It is for places that the process can do without, and for
 /// the wording of messages. Never conclude from `false` that something may be removed or overwritten.
 #[must_use]
@@ -97,6 +108,17 @@ mod tests {
             path.metadata().unwrap().permissions(),
             other.metadata().unwrap().permissions()
         );
+    }
+
+    #[test]
+    fn error_of_a_walk_names_its_path_and_its_cause() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut walk = walkdir::WalkDir::new(directory.path().join("gone")).into_iter();
+
+        let error = walk_error(walk.next().unwrap().unwrap_err());
+
+        assert_eq!(error.kind(), ErrorKind::NotFound);
+        assert!(error.to_string().contains("gone: No such file"), "{error}");
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub fn recognize(head: &[u8]) -> FileFormat {
     if crate::columnar::has_magic(head) {
         return FileFormat::Columnar;
     }
-    if is_binary(head) || is_tar(head) {
+    if is_binary(head) || wraps_text(head) {
         return FileFormat::Unsupported;
     }
     let text = String::from_utf8_lossy(head).replace('\0', "");
@@ -128,9 +128,15 @@ fn recognize_archive(head: &[u8]) -> FileFormat {
     }
 }
 
-/// An archive of text files would pass as text with zero bytes, and be imported without the first line of each file.
-fn is_tar(head: &[u8]) -> bool {
-    matches!(head.get(257..265), Some(b"ustar\x0000" | b"ustar  \0"))
+/// Returns true for a format in which lines of text can lie unchanged. Such a file would pass as text, and be imported in part.
+fn wraps_text(head: &[u8]) -> bool {
+    const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
+    const LZ4: &[u8] = b"\x04\x22\x4d\x18";
+    const AVRO: &[u8] = b"Obj\x01";
+
+    let is_tar = matches!(head.get(257..265), Some(b"ustar\x0000" | b"ustar  \0"));
+    let signatures = [ZSTD, LZ4, AVRO, b"SQLite format 3\0", b"%PDF-"];
+    is_tar || signatures.iter().any(|start| head.starts_with(start))
 }
 
 /// Tells binary data from text in which power cuts have left runs of zero bytes. A tenth of random bytes are control
@@ -172,6 +178,21 @@ mod tests {
         head.extend(b"m v=1 1\n".repeat(100));
 
         assert_eq!(recognize(&head), FileFormat::Unsupported);
+    }
+
+    #[test]
+    fn binary_file_that_is_mostly_lines_of_text_is_unsupported() {
+        for start in [
+            &b"\x28\xb5\x2f\xfd\x04\x58"[..],
+            b"\x04\x22\x4d\x18\x64\x40",
+            b"Obj\x01\x04",
+            b"SQLite format 3\0\x10\0",
+            b"%PDF-1.4\n",
+        ] {
+            let head = [start, &b"m v=1 1\n".repeat(100)].concat();
+
+            assert_eq!(recognize(&head), FileFormat::Unsupported, "{start:?}");
+        }
     }
 
     #[test]

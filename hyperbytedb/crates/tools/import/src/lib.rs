@@ -441,7 +441,8 @@ impl ImportCommand {
             FileFormat::Unsupported => {
                 return Err(input.error(
                     "the input has a format that cannot be imported. Unpack it, or convert it to line protocol, CSV, .xlsx \
-                     without a password, Parquet or Arrow. If it is text in UTF-16, add --encoding utf-16le",
+                     without a password, Parquet or Arrow. If it is text in UTF-16, add --encoding utf-16le \
+                     or --encoding utf-16be",
                 ));
             }
             FileFormat::Workbook => {

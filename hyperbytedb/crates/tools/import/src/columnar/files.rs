@@ -9,6 +9,7 @@ use export_protocol::PARTITION_KEYS;
 use file_formats::CsvOptions;
 use file_formats::columnar::{ColumnarFile, ConvertedRows};
 use percent_encoding::percent_decode_str;
+use plumbing::files::walk_error;
 use walkdir::{DirEntry, WalkDir};
 
 use crate::ImportCommand;
@@ -127,7 +128,7 @@ pub fn find(command: &ImportCommand) -> Result<Vec<FileGroup>, CommandError> {
 
     let mut files = Vec::new();
     for entry in walk(directory) {
-        let entry = entry?;
+        let entry = entry.map_err(walk_error)?;
         let file = PartFile::new(
             entry.path(),
             entry.path().display().to_string(),

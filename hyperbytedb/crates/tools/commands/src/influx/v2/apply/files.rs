@@ -6,6 +6,7 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 
 use dashboards::Template;
+use plumbing::files::walk_error;
 use walkdir::WalkDir;
 
 use super::remote;
@@ -121,7 +122,7 @@ fn list_directory(directory: &Path, recurses: bool) -> io::Result<Vec<PathBuf>> 
 
     let mut files = Vec::new();
     for entry in entries {
-        let path = entry?.into_path();
+        let path = entry.map_err(walk_error)?.into_path();
         let extension = path.extension().unwrap_or_default();
         if !path.is_dir()
             && EXTENSIONS
