@@ -1,5 +1,5 @@
 // Making a dashboard from nothing, and editing and arranging its cells.
-import { deepEqual, equal, match } from 'node:assert/strict'
+import { equal, match } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, field, submit } from '../admin.mjs'
 import { go } from '../browser.mjs'
