@@ -310,13 +310,14 @@ impl PolicyReader<'_> {
         let selection = named
             .as_ref()
             .map_or(FieldSelection::All, FieldSelection::Named);
+        // The fields come first. If one gains a type meanwhile, its earlier type is then among those that are found.
+        let mut fields = table.selected_fields(selection);
         let other_types = table.other_types();
         let types = |field: &str, resolved_type| {
             let others = other_types.iter().filter(|(other, _)| other == field);
             let others = others.map(|(_, other_type)| *other_type);
             others.chain([resolved_type]).collect::<Vec<_>>()
         };
-        let mut fields = table.selected_fields(selection);
         let special = fields
             .extract_if(.., |(field, _)| field == SPECIAL_FIELD)
             .next();
