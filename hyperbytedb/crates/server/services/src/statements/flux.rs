@@ -21,7 +21,6 @@ mod task;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::time::Instant;
 
 use auth::{Forbidden, Identity};
 use bytes::Bytes;
@@ -129,8 +128,7 @@ fn run_inline(
 ) -> Option<Result<Bytes, FluxError>> {
     let _inline = tracing::debug_span!("short").entered();
     let limits = InlineBudget::FLUX;
-    let budget = ScanBudget::new(Some(limits.max_rows));
-    let budget = budget.with_inline_deadline(Some(Instant::now() + limits.max_time));
+    let budget = limits.scan_budget();
     let mut stream = ResultStream::buffered(limits.max_bytes, running.cancelled.clone());
     let attempt = AssertUnwindSafe(|| write_results(running, service, budget, &mut stream));
     match catch_unwind(attempt) {

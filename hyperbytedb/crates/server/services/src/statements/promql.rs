@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use auth::{Forbidden, Identity, may_use_policy};
 use bytes::Bytes;
@@ -198,8 +198,7 @@ fn run_inline(
 ) -> Option<Result<Bytes, PromqlError>> {
     let _inline = tracing::debug_span!("short").entered();
     let limits = InlineBudget::BLOCKING;
-    let budget = ScanBudget::new(Some(limits.max_rows));
-    let budget = budget.with_inline_deadline(Some(Instant::now() + limits.max_time));
+    let budget = limits.scan_budget();
 
     let check_size = |out: &mut Vec<u8>, context: &QueryContext| {
         if out.len() <= limits.max_bytes {

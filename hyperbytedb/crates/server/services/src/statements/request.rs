@@ -71,6 +71,12 @@ impl InlineBudget {
         max_rows: 25_000,
         ..Self::BLOCKING
     };
+
+    /// The budget of an attempt with one statement, which begins now.
+    pub fn scan_budget(&self) -> ScanBudget {
+        let deadline = Instant::now() + self.max_time;
+        ScanBudget::new(Some(self.max_rows)).with_inline_deadline(Some(deadline))
+    }
 }
 
 /// The rows that are encoded between two checks for a full chunk. This keeps chunks at a similar size and avoids copies of
