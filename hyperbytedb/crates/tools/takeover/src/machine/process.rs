@@ -16,7 +16,7 @@ use super::start_watch::Activity;
 use super::systemd::Service;
 
 pub(super) fn find_influxd(service: &Service) -> Result<InfluxdProcess, MachineError> {
-    let process = processes_of(service)
+    let process = find_processes(service)
         .map_err(io::Error::other)
         .map_err(io_error("/proc"))?
         .find(is_influxd)
@@ -33,7 +33,7 @@ pub(super) fn find_influxd(service: &Service) -> Result<InfluxdProcess, MachineE
 
 /// What a service does that has run its command.
 pub(super) fn find_activity(service: &Service) -> Activity {
-    let processes: Vec<Process> = processes_of(service).into_iter().flatten().collect();
+    let processes: Vec<Process> = find_processes(service).into_iter().flatten().collect();
     if processes.iter().any(is_influxd) {
         return Activity::Influxd;
     }
@@ -59,7 +59,7 @@ pub(super) fn is_port_open_on_all_addresses(port: u16) -> bool {
         })
 }
 
-fn processes_of(service: &Service) -> ProcResult<impl Iterator<Item = Process>> {
+fn find_processes(service: &Service) -> ProcResult<impl Iterator<Item = Process>> {
     let suffix = format!("/{}", service.0);
     let is_in_service = move |process: &Process| {
         process.cgroups().is_ok_and(|groups| {

@@ -311,7 +311,7 @@ impl BatchRows {
         })
     }
 
-    fn pieces_of(&self, series: SeriesId) -> &[Piece] {
+    fn find_pieces(&self, series: SeriesId) -> &[Piece] {
         let rest = &self.pieces[self.pieces.partition_point(|piece| piece.series < series)..];
         &rest[..rest.partition_point(|piece| piece.series == series)]
     }
@@ -327,7 +327,7 @@ impl BatchRows {
             key,
             is_last,
             sources: &self.sources,
-            pieces: self.pieces_of(series),
+            pieces: self.find_pieces(series),
             layout,
         }
     }
@@ -341,7 +341,7 @@ impl BatchRows {
     ) -> Result<(), E> {
         let mut series: Vec<SeriesId> = Vec::new();
         if let Some(order) = order {
-            series.extend(order.iter().filter(|id| !self.pieces_of(**id).is_empty()));
+            series.extend(order.iter().filter(|id| !self.find_pieces(**id).is_empty()));
         } else {
             series.extend(self.pieces.iter().map(|piece| piece.series));
             series.dedup();
