@@ -226,6 +226,7 @@ async fn main() {
     let directory = tempfile::tempdir().unwrap();
     let config = config(directory.path());
     observability::tracing::init(&config.tracing()).unwrap();
+    daemon::allocator::configure();
     // Run the memory purger, as a node does. It also keeps a timer pending. Without that timer, each write's timeout
     // would become the earliest timer, and registering it would wake a thread.
     let mut workers = Workers::default();

@@ -9,6 +9,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     // Before the first allocation, which would take a huge page.
     services::huge_pages::pause_huge_pages();
+    daemon::allocator::configure();
     let status = hyperbytedb::cli::run();
 
     // The build that `scripts/tune` runs writes its counts in an exit handler.

@@ -42,6 +42,7 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
+    daemon::allocator::configure();
     let arguments = Arguments::parse();
     let config = match config::load(arguments.config.as_deref()) {
         Ok(config) => config,
@@ -91,6 +92,7 @@ async fn run(config: Config) -> ExitCode {
         Err(error) => return report_failure(1, &error),
     };
     tokio::spawn(app.node.directory.tls().clone().watch(|_| ()));
+    tokio::spawn(daemon::allocator::purge_periodically());
     let node = app.node.clone();
     tokio::task::spawn_blocking(move || status::warn_of_loopback(&node));
 

@@ -1,6 +1,7 @@
 //! The life cycle of a server process: file modes and owners, sockets, readiness for systemd, background workers,
-//! repeated errors and shutdown signals.
+//! repeated errors, free memory and shutdown signals.
 
+pub mod allocator;
 pub mod directory_owners;
 pub mod private_files;
 pub mod program;

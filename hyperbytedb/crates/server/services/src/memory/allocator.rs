@@ -28,8 +28,9 @@ pub const LOW_MEMORY_THREAD_KEEP_ALIVE: Duration = Duration::from_millis(10);
 /// Replaces the process with the same program, run with allocators that keep no memory in reserve. The process id and
 /// the arguments stay the same. Call this before any thread starts or any file is opened.
 ///
-/// The allocators read their settings from the environment before `main`, and have no safe interface to change them
-/// later. Returns `Ok` without doing anything if the purge delay is already set, by the user or by an earlier call.
+/// The allocators read their settings from the environment before `main`, and glibc's has no safe interface to change
+/// them later. Returns `Ok` without doing anything if the purge delay is already set, by the user or by an
+/// earlier call.
 ///
 /// # Errors
 /// When the program cannot be executed. The process can then continue as it is.

@@ -2,7 +2,7 @@
 //!
 //! mimalloc has no thread of its own, and keeps free memory in two places until a caller makes it look there:
 //!
-//! - **Free pages** are purged after a second, but only when another page becomes free. The purger frees one each second.
+//! - **Free pages** are purged after a second, but only when a thread looks for them. The purger looks each second.
 //! - **Each thread's own pages** hold a reserve for every size class, and the blocks that other threads have freed. After
 //!   a load that is 5 to 25 MiB per thread, and only that thread can release it. When the node is idle, the purger asks
 //!   the runtime's threads to do so. Other threads that allocate much end when they run out of work.
@@ -10,18 +10,16 @@
 //! A busy node keeps its reserves, because every page that it returned would soon cost a page fault.
 
 use std::cell::Cell;
-use std::hint::black_box;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use daemon::allocator::{PURGE_DELAY, purge_expired_pages, release_thread_memory};
 use daemon::worker::Worker;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::runtime::Handle;
 
 use crate::huge_pages::{pause_huge_pages, resume_huge_pages};
 
-/// The time for which mimalloc keeps free pages for reuse.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A node that uses at least this much CPU time between two checks is busy.
 const BUSY_CPU_TIME: Duration = Duration::from_millis(50);
 /// After this many checks in a row without being busy, a node is idle.
@@ -32,11 +30,6 @@ const CHECKS_BETWEEN_RELEASES: u64 = 10;
 const WAKE_UP_TIME: Duration = Duration::from_millis(1);
 /// More threads than periodic work keeps alive in the blocking pool. The others end by themselves.
 const MAX_IDLE_BLOCKING_THREADS: usize = 16;
-
-/// Large enough that mimalloc gives the allocation a page of its own.
-const PAGE_BYTES: usize = 1 << 20;
-/// Larger than any address space, so the kernel refuses it at once and without a log message.
-const IMPOSSIBLE_BYTES: usize = isize::MAX as usize / 2;
 
 /// How often the runtime's threads have been asked to release their memory.
 static RELEASE_REQUESTS: AtomicU64 = AtomicU64::new(0);
@@ -54,13 +47,6 @@ pub fn release_thread_memory_if_requested() {
     }
 }
 
-fn release_thread_memory() {
-    // `mi_collect` has no safe wrapper, but mimalloc calls it before it lets an allocation fail.
-    let mut buffer = Vec::<u8>::new();
-    let _refused = buffer.try_reserve_exact(IMPOSSIBLE_BYTES);
-    black_box(buffer);
-}
-
 /// Returns free memory to the system, and pauses huge pages while the node is idle.
 #[derive(Default)]
 pub struct MemoryPurger {
@@ -73,8 +59,7 @@ impl Worker for MemoryPurger {
     const NAME: &'static str = "memory";
 
     async fn run_once(&mut self) {
-        // The buffer is never touched, so it uses no physical memory.
-        drop(black_box(Vec::<u8>::with_capacity(PAGE_BYTES)));
+        purge_expired_pages();
         let now = Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default();
         let Some(before) = self.cpu_time.replace(now) else {
             return;
@@ -91,7 +76,7 @@ impl Worker for MemoryPurger {
     }
 
     async fn wait_until_due(&mut self) {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        tokio::time::sleep(PURGE_DELAY).await;
     }
 }
 
