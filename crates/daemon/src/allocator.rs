@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use mimalloc::sys::{mi_option_arena_purge_min_size, mi_option_arena_purge_mult};
 
-/// The time for which mimalloc keeps free pages for reuse.
+/// The time for which mimalloc by default keeps free pages for reuse. Looking for them more often gains little.
 pub const PURGE_DELAY: Duration = Duration::from_secs(1);
 /// The size of mimalloc's smallest page.
 const MIN_PURGE_KIB: c_long = 64;
@@ -18,13 +18,13 @@ pub fn configure() {
     mimalloc::option_set(mi_option_arena_purge_mult, 1);
 }
 
-/// Returns the pages that have been free for long enough. mimalloc has no thread of its own, and by itself looks for
-/// such pages only after very many allocations.
+/// Returns the free pages of an arena if the oldest has waited for the delay. mimalloc has no thread of its own, and by
+/// itself looks for such pages only after very many allocations.
 pub fn purge_expired_pages() {
     mimalloc::collect(false);
 }
 
-/// Returns the free memory that mimalloc keeps for this thread, and all free pages, however young they are.
+/// Returns the free memory that mimalloc keeps for this thread, and free pages without waiting for the delay.
 pub fn release_thread_memory() {
     mimalloc::collect(true);
 }
@@ -61,7 +61,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn free_blocks_between_live_ones_are_returned_without_further_work() {
+    async fn free_blocks_between_live_ones_are_returned_without_further_work_measured() {
         configure();
         let mut blocks = black_box(vec![vec![1_u8; BLOCK_BYTES]; BLOCKS]);
         let max_kib = anonymous_kib() - MIN_RETURNED_KIB;
