@@ -94,20 +94,18 @@ export const the_password_of_a_subscription_is_not_shown = (browser, node) =>
 /** A query whose answer nobody reads goes on until somebody ends it. */
 export const a_query_can_be_killed = (browser, node) =>
   withPage(browser, node.url, async (page) => {
-    const leaving = new AbortController()
     const text = 'SELECT * FROM texts'
     // Compressed, it might fit into the buffers on its way.
     const headers = { 'Accept-Encoding': 'identity' }
-    await fetch(`${node.url}/query?${new URLSearchParams({ db: DATABASE, q: text })}`, {
-      headers,
-      signal: leaving.signal,
-    })
+    // Node closes the connection of an answer that it collects as garbage, so this one is held until the end.
+    const answer = await fetch(`${node.url}/query?${new URLSearchParams({ db: DATABASE, q: text })}`, { headers })
     await go(page, 'running')
     const row = page.getByRole('row').filter({ hasText: text })
     await row.getByRole('button').click()
     await page.getByRole('dialog').getByRole('button', { name: 'Kill' }).click()
     await row.waitFor({ state: 'detached' })
-    leaving.abort()
+    // The node may have broken the answer off already.
+    await answer.body.cancel().catch(() => {})
   })
 
 export const a_query_can_be_stopped = (browser, node) =>
