@@ -9,9 +9,10 @@ use storage::{Engine, EngineConfig, StorageError, TimeSpan};
 use test_support::random::{SeededRng, seeds_from_env};
 
 use crate::common::{
-    ManualClocks, VisibleValues, batch, copy_tree, delete, float, host_predicate,
-    list_files_recursively, open, visible_values, write,
+    ManualClocks, VisibleValues, batch, delete, float, host_predicate, list_files_recursively,
+    open, visible_values, write,
 };
+use crate::trees::copy_tree;
 
 const DAY: i64 = 86_400_000_000_000;
 const DAYS: i64 = 6;

@@ -38,26 +38,19 @@ pub fn list_files_recursively(directory: &Path) -> BTreeSet<PathBuf> {
     let mut files = BTreeSet::new();
     // Empty directories may be removed meanwhile.
     for entry in std::fs::read_dir(directory).into_iter().flatten() {
-        let path = entry.unwrap().path();
+        let entry = entry.unwrap();
+        let path = entry.path();
         if path.ends_with(".summaries") {
             continue;
         }
-        if path.is_dir() {
+        // The entry knows its type even if it is gone by now, but does not follow links.
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) || path.is_dir() {
             files.extend(list_files_recursively(&path));
         } else {
             files.insert(path);
         }
     }
     files
-}
-
-/// Copies files with their directories.
-pub fn copy_tree(from: &Path, to: &Path) {
-    for file in list_files_recursively(from) {
-        let target = to.join(file.strip_prefix(from).unwrap());
-        std::fs::create_dir_all(target.parent().unwrap()).unwrap();
-        std::fs::copy(file, target).unwrap();
-    }
 }
 
 /// A wall clock that the test sets.

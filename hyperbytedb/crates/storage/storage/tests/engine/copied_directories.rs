@@ -12,9 +12,8 @@ use storage::{Engine, EngineConfig, ReplicationConfig, SeriesPredicate, StorageE
 use tempfile::TempDir;
 
 use crate::change_helpers::ApplyChanges;
-use crate::common::{
-    Value, batch, copy_tree, delete, list_files_recursively, table, visible_values, write,
-};
+use crate::common::{Value, batch, delete, list_files_recursively, table, visible_values, write};
+use crate::trees::copy_tree;
 
 const DAY: i64 = 86_400_000_000_000;
 

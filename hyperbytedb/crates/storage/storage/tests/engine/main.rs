@@ -64,6 +64,7 @@ mod steady_state;
 mod steps;
 mod store_failures;
 mod streams;
+mod trees;
 mod wal_corruption;
 mod wal_log_ends;
 mod write;

@@ -13,9 +13,8 @@ use storage::faults::FaultInjector;
 use storage::{Engine, EngineConfig, Environment, StorageError};
 
 use crate::change_helpers::ApplyChanges;
-use crate::common::{
-    ManualClocks, batch, copy_tree, float, list_files_recursively, visible_values, write,
-};
+use crate::common::{ManualClocks, batch, float, list_files_recursively, visible_values, write};
+use crate::trees::copy_tree;
 
 const COPY: &str = ".parquet.copy.orphan";
 const KEPT: &str = ".parquet.kept";

@@ -1,6 +1,6 @@
 //! The WAL has failed, and an operator exchanges directories before the engine is opened anew.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
@@ -13,7 +13,8 @@ use storage::{
 use tempfile::TempDir;
 
 use crate::change_helpers::ApplyChanges;
-use crate::common::{Value, batch, copy_tree, list_files_recursively, visible_values, write_from};
+use crate::common::{Value, batch, list_files_recursively, visible_values, write_from};
+use crate::trees::copy_tree;
 
 /// Fails all operations of one kind.
 #[derive(Default)]
@@ -64,7 +65,7 @@ impl Machine {
     fn open_with_failed_wal(&self) -> Engine {
         self.open().create_database("db", None).unwrap();
         for name in ["data", "meta", "wal"] {
-            copy_directory(&self.path(name), &self.path("earlier").join(name));
+            copy_tree(&self.path(name), &self.path("earlier").join(name));
         }
 
         let engine = self.open();
@@ -85,7 +86,7 @@ impl Machine {
     /// Moves a directory to `away`, and puts a copy of `source` in its place. That is empty if `source` does not exist.
     fn exchange(&self, name: &str, source: &str) {
         fs::rename(self.path(name), self.path("away")).unwrap();
-        copy_directory(&self.path(source), &self.path(name));
+        copy_tree(&self.path(source), &self.path(name));
     }
 
     fn undo_exchange(&self, name: &str) {
@@ -114,11 +115,6 @@ impl Machine {
         identity.check(&self.config).unwrap();
         assert_eq!(times(&self.open()), [1, 2, 4]);
     }
-}
-
-fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    copy_tree(from, to);
 }
 
 fn write_point(engine: &Engine, time: i64) -> storage::Result<()> {

@@ -8,7 +8,8 @@ use storage::{Engine, EngineConfig, ReplicationConfig};
 use test_support::random::{SeededRng, seeds_from_env};
 
 use crate::catalog_corruption::rocksdb_files;
-use crate::common::{batch, copy_tree, float, list_files_recursively, open, visible_values, write};
+use crate::common::{batch, float, list_files_recursively, open, visible_values, write};
+use crate::trees::copy_tree;
 
 const POINTS: i64 = 1_000;
 

@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use crate::common::{batch, copy_tree, float, list_files_recursively, open, visible_values, write};
+use crate::common::{batch, float, list_files_recursively, open, visible_values, write};
+use crate::trees::copy_tree;
 
 /// Few enough for one block.
 const POINTS: i64 = 20;

@@ -14,8 +14,9 @@ use super::{
     DAY, archive, assert_values, config, files_of, flush_value, new_node, start, write_value,
 };
 use crate::change_helpers::ApplyChanges;
-use crate::common::{batch, copy_tree, delete, float, table, visible_values, write};
+use crate::common::{batch, delete, float, table, visible_values, write};
 use crate::crash::FailAfterEffects;
+use crate::trees::copy_tree;
 
 pub(super) fn replace_directory(name: &str, source: &TempDir, target: &TempDir) {
     fs::remove_dir_all(target.path().join(name)).unwrap();

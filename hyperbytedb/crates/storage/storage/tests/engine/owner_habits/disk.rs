@@ -1,8 +1,7 @@
 //! What an owner does to a node's directories, and what they hold according to the Parquet library.
 
-use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::path::{Path, PathBuf};
+use std::fs::File;
+use std::path::Path;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int64Type, TimestampNanosecondType};
@@ -10,51 +9,10 @@ use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 
 use super::{Key, Points, add_points};
 use crate::common::list_files_recursively;
+use crate::trees::{Tree, read_tree, unpack};
 
 /// Part of the path of every file that the owner has put into the data directory.
 const OWNER: &str = "mine";
-
-/// The contents of the files below a directory, by their relative paths.
-pub type Tree = BTreeMap<PathBuf, Vec<u8>>;
-
-/// Returns a file with its relative path, or `None` if it is gone.
-pub fn read_file_bytes(directory: &Path, file: &Path) -> Option<(PathBuf, Vec<u8>)> {
-    let path = file.strip_prefix(directory).unwrap().to_path_buf();
-    // Closing the lock file would release the lock of this process.
-    let bytes = if path.ends_with("LOCK") {
-        Vec::new()
-    } else {
-        fs::read(file).ok()?
-    };
-    Some((path, bytes))
-}
-
-fn try_read_tree(directory: &Path) -> Option<Tree> {
-    list_files_recursively(directory)
-        .iter()
-        .map(|file| read_file_bytes(directory, file))
-        .collect()
-}
-
-/// Reads a directory as it is at one moment, although background threads may change it.
-pub fn read_tree(directory: &Path) -> Tree {
-    loop {
-        let tree = try_read_tree(directory);
-        if let Some(tree) = tree.filter(|tree| Some(tree) == try_read_tree(directory).as_ref()) {
-            return tree;
-        }
-    }
-}
-
-/// Like `tar`, it overwrites the files of the same names and leaves the others.
-pub fn unpack(tree: &Tree, directory: &Path) {
-    fs::create_dir_all(directory).unwrap();
-    for (path, bytes) in tree {
-        let target = directory.join(path);
-        fs::create_dir_all(target.parent().unwrap()).unwrap();
-        fs::write(target, bytes).unwrap();
-    }
-}
 
 fn is_owners(path: &Path) -> bool {
     path.to_string_lossy().contains(OWNER)
