@@ -210,13 +210,19 @@ impl FileCache {
     /// # Errors
     /// When there is no remote storage, or the object is missing, corrupt or cannot be read.
     pub fn download(self: &Arc<Self>, file: &FileEntry) -> Result<()> {
-        let remote = self.open_remote(file)?;
         let failed = |error| self.download_error(file, error);
+        let remote = {
+            let _directory = self.store.hold_directory(&file.path).map_err(failed)?;
+            self.open_remote(file)?
+        };
         // A recovery skips an object whose end is corrupt, and the node then tries it again every minute.
         remote
             .prepare(file.bytes.saturating_sub(1), 1)
             .map_err(failed)?;
         remote.fetch_all().map_err(failed)?;
+        // A compaction takes the directory of a local file to be durable.
+        self.store
+            .sync_directories(std::iter::once(file.path.as_str()))?;
 
         let mut downloads = self.downloads.lock();
         remote.publish().map_err(failed)?;

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use crossbeam_channel::{Receiver, Sender};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{AtFlags, statat};
 
 use self::letter_case::Spellings;
@@ -152,6 +152,15 @@ impl LocalStore {
         })
     }
 
+    /// Creates the directory of a file. Until the result is dropped, no directory is removed for being empty.
+    pub(super) fn hold_directory(&self, relative_path: &str) -> io::Result<MutexGuard<'_, ()>> {
+        let guard = self.directory_lock.lock();
+        if let Some(directory) = self.path(relative_path).parent() {
+            fs::create_dir_all(directory)?;
+        }
+        Ok(guard)
+    }
+
     /// Starts to write a file.
     ///
     /// # Errors
@@ -163,10 +172,7 @@ impl LocalStore {
         self.faults
             .before("file create")
             .and_then(|()| {
-                let _guard = self.directory_lock.lock();
-                if let Some(directory) = target.parent() {
-                    fs::create_dir_all(directory)?;
-                }
+                let _directory = self.hold_directory(relative_path)?;
                 File::create(&temp_path)
             })
             .map(|file| {
@@ -365,9 +371,8 @@ impl LocalStore {
     pub fn write_eviction_markers(&self, files: &[&str]) -> Result<()> {
         for relative_path in files {
             let marker = self.marker_path(relative_path);
-            let _guard = self.directory_lock.lock();
-            let directory = marker.parent().map_or(Ok(()), fs::create_dir_all);
-            let created = directory.and_then(|()| File::create(&marker));
+            let directory = self.hold_directory(relative_path);
+            let created = directory.and_then(|_directory| File::create(&marker));
             created.map_err(|error| StorageError::io("cannot create file", marker, error))?;
         }
         self.sync_directories(files.iter().copied())

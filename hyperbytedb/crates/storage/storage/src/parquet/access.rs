@@ -330,13 +330,6 @@ impl DataFiles {
     /// # Errors
     /// When there is no remote storage, or the object is missing, corrupt or cannot be read.
     pub fn download(&self, file: &FileEntry) -> Result<()> {
-        let path = self.local_path(file);
-        let failed = |error| StorageError::io("cannot download file", &path, error);
-        std::fs::create_dir_all(path.parent().unwrap_or(&path)).map_err(failed)?;
-        // A compaction takes the directory of a local file to be durable.
-        self.store
-            .sync_directories(std::iter::once(file.path.as_str()))?;
-
         self.cache.download(file)
     }
 

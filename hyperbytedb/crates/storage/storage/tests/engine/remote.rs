@@ -1,6 +1,7 @@
 //! Files that were evicted from the local disk and are read from a bucket.
 
 mod downloads;
+mod empty_directories;
 mod obstacles;
 
 use std::collections::HashSet;
