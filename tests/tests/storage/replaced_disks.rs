@@ -42,6 +42,13 @@ fn mend_disks(node: &Node) {
     node.set_limit("fsize", "unlimited");
 }
 
+/// Copies a directory of a running node. `cp` would fail if the node removed a file meanwhile.
+fn copy_while_frozen(node: &Node, from: &Path, to: &Path) {
+    node.freeze();
+    copy_contents(from, to);
+    node.signal("CONT");
+}
+
 fn replace_wal(sandbox: &Sandbox) {
     fs::rename(sandbox.wal_dir(), sandbox.path().join("broken")).unwrap();
     fs::create_dir(sandbox.wal_dir()).unwrap();
@@ -116,7 +123,7 @@ fn node_restarts_not_beneath_its_unmounted_disk_but_once_that_is_back_as_root() 
     let node = start_and_break(&sandbox);
 
     let contents = sandbox.path().join("contents");
-    copy_contents(&mount_point, &contents);
+    copy_while_frozen(&node, &mount_point, &contents);
     drop(disk);
     mend_disks(&node);
     wait_for_log(&sandbox, "no longer mounted");
@@ -145,7 +152,7 @@ fn node_does_not_restart_into_a_copy_that_lacks_its_latest_writes() {
     node.client().run("CREATE DATABASE d");
     node.client().write("d", "m v=1 1");
     let copy = sandbox.path().join("copy");
-    copy_contents(&disk, &copy);
+    copy_while_frozen(&node, &disk, &copy);
     node.client().write("d", "m v=1 2");
 
     node.freeze();

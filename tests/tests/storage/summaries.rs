@@ -217,7 +217,10 @@ fn missing_truncated_and_swapped_summaries_are_rebuilt() {
     wait_for_summaries(&sandbox, &node);
 
     let node = flush_by_restart(&sandbox, node);
+    // Otherwise the node may write a summary into the directory just before that is removed.
+    node.freeze();
     fs::remove_dir_all(summary_dir(&sandbox)).unwrap();
+    node.signal("CONT");
     wait_until_summarized(&node, &model);
     assert_eq!(node.client().get("/health").status, 200);
 }
