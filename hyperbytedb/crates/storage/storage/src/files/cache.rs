@@ -215,14 +215,15 @@ impl FileCache {
             let _directory = self.store.hold_directory(&file.path).map_err(failed)?;
             self.open_remote(file)?
         };
+        // A compaction takes the directory of a local file to be durable.
+        self.store
+            .sync_directories(std::iter::once(file.path.as_str()))?;
+
         // A recovery skips an object whose end is corrupt, and the node then tries it again every minute.
         remote
             .prepare(file.bytes.saturating_sub(1), 1)
             .map_err(failed)?;
         remote.fetch_all().map_err(failed)?;
-        // A compaction takes the directory of a local file to be durable.
-        self.store
-            .sync_directories(std::iter::once(file.path.as_str()))?;
 
         let mut downloads = self.downloads.lock();
         remote.publish().map_err(failed)?;

@@ -107,7 +107,7 @@ impl RemoteFile {
     /// `final_path` is the path of the complete file.
     ///
     /// # Errors
-    /// When there is no disk space for the blocks.
+    /// When the file for the blocks cannot be created.
     pub fn open(
         remote: Arc<dyn RemoteStore>,
         entry: RemoteEntry,
@@ -120,7 +120,6 @@ impl RemoteFile {
         let mut options = File::options();
         let options = options.read(true).write(true).create(true).truncate(true);
         let file = options.open(&partial_path)?;
-        file.set_len(entry.bytes)?;
         let block_count = entry.bytes.div_ceil(BLOCK_BYTES as u64) as usize;
         Ok(Self {
             remote,
@@ -309,6 +308,8 @@ impl RemoteFile {
         }
 
         (self.check_space)(length)?;
+        // A disk without sparse files fills the file now, so this must not happen under the locks of `open`'s callers.
+        self.file.set_len(self.entry.bytes)?;
         self.file.write_all_at(&bytes, offset)
     }
 }
