@@ -73,6 +73,8 @@ fn check(
         if is_skipped && returned_bytes > state.config.download_bytes_max {
             continue;
         }
+        // A download beneath an unmounted disk would make its directory look mounted.
+        state.check_data_disk_mounted().map_err(io::Error::other)?;
         check_content(state, file);
         if is_skipped && !data.is_evicted(file) {
             returned_bytes += file.bytes;

@@ -3,6 +3,7 @@
 mod downloads;
 mod empty_directories;
 mod obstacles;
+mod unmounted_disk;
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
