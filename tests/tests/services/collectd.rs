@@ -32,8 +32,13 @@ fn sandbox(security_level: &str) -> Sandbox {
         .with("collectd", "security_level", &format!("{security_level:?}"))
 }
 
-/// Sends all datagrams without loss, and returns the stored series once the last datagram's marker is among them.
-fn ingest(client: &Client, address: &str, datagrams: &[Vec<u8>]) -> Vec<Value> {
+/// Sends all datagrams without loss, and returns the stored series once all their points are among them.
+fn ingest(
+    client: &Client,
+    address: &str,
+    datagrams: &[Vec<u8>],
+    markers: &[Vec<u8>; 2],
+) -> Vec<Value> {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let received_bytes = || client.statistic("collectd", "bytesRx");
     // InfluxDB answers HTTP requests before it opens its listeners. A datagram of one byte stores nothing.
@@ -49,11 +54,17 @@ fn ingest(client: &Client, address: &str, datagrams: &[Vec<u8>]) -> Vec<Value> {
             (received_bytes() >= sent_bytes).then_some(())
         });
     }
-    wait::until("the marker is stored", TIMEOUT, || {
-        let reply = client.try_query("collectd", "SELECT * FROM /^marker/");
-        let is_stored = reply.ok()?.json()["results"][0]["series"].is_array();
-        is_stored.then_some(())
-    });
+    // The points of a batch do not all become visible at the same moment, so the first marker may show before others.
+    // The second is in a later batch.
+    for (index, marker) in markers.iter().enumerate() {
+        socket.send_to(marker, address).unwrap();
+        wait::until("the marker is stored", TIMEOUT, || {
+            let reply = client.try_query("collectd", "SELECT * FROM /^marker/");
+            let is_stored =
+                reply.ok()?.json()["results"][0]["series"][0]["values"][index].is_array();
+            is_stored.then_some(())
+        });
+    }
     let response = client.query("collectd", "SELECT * FROM /./ GROUP BY *");
     response["results"][0]["series"].as_array().unwrap().clone()
 }
@@ -61,8 +72,8 @@ fn ingest(client: &Client, address: &str, datagrams: &[Vec<u8>]) -> Vec<Value> {
 fn assert_same_as_influxdb(mode: &str, security_level: &str) {
     let count = setting::env_number("COLLECTD_CASES", 400);
     let mut generator = DatagramGenerator::new(random::seed_or(1), mode == "split");
-    let mut datagrams: Vec<Vec<u8>> = (0..count).map(|_| generator.datagram()).collect();
-    datagrams.push(generator.marker());
+    let datagrams: Vec<Vec<u8>> = (0..count).map(|_| generator.datagram()).collect();
+    let markers = [0, 1].map(|number| generator.marker(number));
 
     let mut sandbox = sandbox(security_level);
     sandbox.set("collectd", "parse_multivalue_plugin", &format!("{mode:?}"));
@@ -82,9 +93,9 @@ fn assert_same_as_influxdb(mode: &str, security_level: &str) {
     ]);
     let node = sandbox.start();
 
-    let expected = ingest(influxdb.client(), &influxdb_address, &datagrams);
+    let expected = ingest(influxdb.client(), &influxdb_address, &datagrams, &markers);
     let address = node.listener_addresses("collectd")[0].to_string();
-    let actual = ingest(node.client(), &address, &datagrams);
+    let actual = ingest(node.client(), &address, &datagrams, &markers);
     assert!(expected.len() > 1, "InfluxDB stored only the marker");
     for (actual, expected) in actual.iter().zip(&expected) {
         assert_eq!(actual, expected);

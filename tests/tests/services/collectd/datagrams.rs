@@ -90,10 +90,10 @@ impl DatagramGenerator {
         datagram
     }
 
-    /// A datagram that every listener accepts, with one point of the plugin `marker`.
-    pub fn marker(&mut self) -> Vec<u8> {
+    /// A datagram that every listener accepts, with one point of the plugin `marker`. Each number has its own time.
+    pub fn marker(&mut self, number: u64) -> Vec<u8> {
         let parts = [
-            part(TIME_SECONDS, &START_SECONDS.to_be_bytes()),
+            part(TIME_SECONDS, &(START_SECONDS + number).to_be_bytes()),
             name(PLUGIN, "marker"),
             name(TYPE, "marker"),
             values(&[(1, 1f64.to_le_bytes())]),
