@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{Value, batch, delete, float, table, visible_values, visible_values_in, write};
+use crate::trees::copy_tree;
 use storage::backup::restore;
 use storage::{
     Engine, EngineConfig, FormatVersions, MeasurementRename, NameChange, PolicyChange,
@@ -18,22 +19,11 @@ fn fixture(format: &str) -> PathBuf {
 
 /// Copies a fixture, so that the original stays unchanged.
 pub fn copy_fixture(format: &str) -> tempfile::TempDir {
+    let source = fixture(format);
+    assert!(source.is_dir(), "there is no fixture {format}");
     let directory = tempfile::tempdir().unwrap();
-    copy_directory(&fixture(format), directory.path());
+    copy_tree(&source, directory.path());
     directory
-}
-
-fn copy_directory(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            copy_directory(&entry.path(), &target);
-        } else {
-            fs::copy(entry.path(), target).unwrap();
-        }
-    }
 }
 
 fn open(directory: &Path) -> Engine {
