@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use common::TestCluster;
 use common::latency::SlowSockets;
-use common::{TestCluster, wait_until};
 use process_tests::tools::free_address;
+use process_tests::wait;
 use proto::config::Cluster;
 use proto::v1::replicator_server::Replicator;
 use proto::v1::{
@@ -40,15 +41,14 @@ async fn create_database(node: &Arc<Node>, name: &str) -> Result<String, Cluster
     Ok(response.result.unwrap_or_default().code)
 }
 
-async fn wait_for_schema(cluster: &TestCluster, nodes: &[usize], expected: &[String]) {
-    wait_until("the schema is the same everywhere", || {
+fn wait_for_schema(cluster: &TestCluster, nodes: &[usize], expected: &[String]) {
+    wait::until_true("the schema is the same everywhere", || {
         nodes.iter().all(|node| {
             let mut changes = cluster.nodes[*node].model.changes();
             changes.sort();
             changes == expected
         })
-    })
-    .await;
+    });
     let first = cluster.nodes[nodes[0]].model.changes();
     for node in nodes {
         assert_eq!(cluster.nodes[*node].model.changes(), first, "one order");
@@ -62,7 +62,7 @@ fn node(cluster: &TestCluster, index: usize) -> Arc<Node> {
 #[tokio::test(flavor = "multi_thread")]
 async fn three_nodes_form_cluster_and_agree_on_change_order() {
     let cluster = TestCluster::start(3).await;
-    cluster.wait_for_leader().await;
+    cluster.wait_for_leader();
     let mut tasks = tokio::task::JoinSet::new();
     for index in 0..3 {
         let node = node(&cluster, index);
@@ -79,7 +79,7 @@ async fn three_nodes_form_cluster_and_agree_on_change_order() {
         .flat_map(|index| (0..10).map(move |number| format!("d{index}{number}")))
         .collect();
     expected.sort();
-    wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
+    wait_for_schema(&cluster, &[0, 1, 2], &expected);
     // A rejected change is rejected on every node.
     assert_eq!(
         create_database(&node(&cluster, 1), "d00").await.unwrap(),
@@ -88,15 +88,14 @@ async fn three_nodes_form_cluster_and_agree_on_change_order() {
     let index = read_index::read_index(&node(&cluster, 2)).await.unwrap();
     let applied = cluster.nodes[2].model.disk.lock().applied.unwrap().index;
     assert!(index >= 31 && applied <= index, "{index} {applied}");
-    wait_until("exactly one node holds the lease", || {
+    wait::until_true("exactly one node holds the lease", || {
         cluster
             .nodes
             .iter()
             .filter(|node| node.model.progress.lock().role.unwrap_or_default().leads)
             .count()
             == 1
-    })
-    .await;
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -106,12 +105,12 @@ async fn late_third_node_joins_with_new_raft_id() {
         cluster.nodes[index].start_database().await;
         cluster.nodes[index].start_replicator().await;
     }
-    cluster.wait_for_leader().await;
+    cluster.wait_for_leader();
     create_database(&node(&cluster, 0), "early").await.unwrap();
     cluster.nodes[1].start_database().await;
     cluster.nodes[1].start_replicator().await;
-    wait_for_schema(&cluster, &[0, 1, 2], &["early".into()]).await;
-    wait_until("the third is a voter", || {
+    wait_for_schema(&cluster, &[0, 1, 2], &["early".into()]);
+    wait::until_true("the third is a voter", || {
         let view = node(&cluster, 0).raft.view.borrow().clone();
         let third = &cluster.nodes[1].config.cluster.cluster_addr;
         let voters = view.members.iter().filter(|member| member.voter);
@@ -120,8 +119,7 @@ async fn late_third_node_joins_with_new_raft_id() {
             .iter()
             .filter(|member| member.cluster_addr == *third);
         voters.count() == 3 && third_members.all(|member| member.voter) && view.members.len() == 3
-    })
-    .await;
+    });
     assert_ne!(
         node(&cluster, 1).raft.view.borrow().raft_id,
         replicator::cluster::formation::task::founding_id(
@@ -133,7 +131,7 @@ async fn late_third_node_joins_with_new_raft_id() {
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_leader_is_replaced_and_rejoins() {
     let mut cluster = TestCluster::start(3).await;
-    let leader = cluster.wait_for_leader().await;
+    let leader = cluster.wait_for_leader();
     let others: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
     create_database(&node(&cluster, others[0]), "a")
         .await
@@ -147,7 +145,7 @@ async fn killed_leader_is_replaced_and_rejoins() {
         .unwrap();
     cluster.nodes[leader].start_replicator().await;
     let expected = ["a", "b", "c"].map(str::to_string);
-    wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
+    wait_for_schema(&cluster, &[0, 1, 2], &expected);
     let id = node(&cluster, leader).raft.view.borrow().raft_id;
     let members = node(&cluster, others[0]).raft.view.borrow().members.clone();
     assert!(
@@ -159,44 +157,42 @@ async fn killed_leader_is_replaced_and_rejoins() {
 #[tokio::test(flavor = "multi_thread")]
 async fn proposal_without_majority_fails_with_reason() {
     let mut cluster = TestCluster::start(3).await;
-    let leader = cluster.wait_for_leader().await;
+    let leader = cluster.wait_for_leader();
     let followers: Vec<usize> = (0..3).filter(|index| *index != leader).collect();
     create_database(&node(&cluster, leader), "a").await.unwrap();
-    wait_for_schema(&cluster, &[0, 1, 2], &["a".into()]).await;
+    wait_for_schema(&cluster, &[0, 1, 2], &["a".into()]);
     cluster.nodes[leader].kill_replicator().await;
     cluster.nodes[followers[0]].kill_replicator().await;
     let survivor = node(&cluster, followers[1]);
-    wait_until("the survivor has no leader", || {
+    wait::until_true("the survivor has no leader", || {
         survivor.raft.view.borrow().leader == 0
-    })
-    .await;
+    });
     let error = create_database(&survivor, "b").await.unwrap_err();
     assert_eq!(error.code, ErrorCode::NoLeader, "{error}");
     assert!(error.message.contains("1 of 3 members responds"), "{error}");
     assert!(read_index::read_index(&survivor).await.is_err());
     cluster.nodes[followers[0]].start_replicator().await;
-    wait_until("a new leader is elected", || {
+    wait::until_true("a new leader is elected", || {
         survivor.raft.view.borrow().leader != 0
-    })
-    .await;
+    });
     create_database(&survivor, "c").await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_lost_raft_disk_rejoins_as_new_member() {
     let mut cluster = TestCluster::start(3).await;
-    let leader = cluster.wait_for_leader().await;
+    let leader = cluster.wait_for_leader();
     let victim = (leader + 1) % 3;
     create_database(&node(&cluster, leader), "a").await.unwrap();
-    wait_for_schema(&cluster, &[0, 1, 2], &["a".into()]).await;
+    wait_for_schema(&cluster, &[0, 1, 2], &["a".into()]);
     let old_raft_id = node(&cluster, victim).raft.view.borrow().raft_id;
     cluster.nodes[victim].kill_replicator().await;
     cluster.lose_replicator_disk(victim).await;
     create_database(&node(&cluster, leader), "b").await.unwrap();
     cluster.nodes[victim].start_replicator().await;
     let expected = ["a", "b"].map(str::to_string);
-    wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
-    wait_until("the new id has replaced the old one", || {
+    wait_for_schema(&cluster, &[0, 1, 2], &expected);
+    wait::until_true("the new id has replaced the old one", || {
         let view = node(&cluster, leader).raft.view.borrow().clone();
         let new_raft_id = node(&cluster, victim).raft.view.borrow().raft_id;
         let is_voter = view
@@ -208,15 +204,14 @@ async fn node_with_lost_raft_disk_rejoins_as_new_member() {
                 .members
                 .iter()
                 .all(|member| member.raft_id != old_raft_id)
-    })
-    .await;
+    });
 }
 
 /// The node must not keep its Raft id, because the corrupt part of the log may have contained votes.
 #[tokio::test(flavor = "multi_thread")]
 async fn node_with_corrupt_raft_log_rejoins_as_new_member() {
     let mut cluster = TestCluster::start(3).await;
-    let leader = cluster.wait_for_leader().await;
+    let leader = cluster.wait_for_leader();
     let victim = (leader + 1) % 3;
     let names: Vec<String> = (0..9).map(|number| format!("d{number}")).collect();
     for name in &names {
@@ -224,11 +219,11 @@ async fn node_with_corrupt_raft_log_rejoins_as_new_member() {
             .await
             .unwrap();
     }
-    wait_for_schema(&cluster, &[0, 1, 2], &names).await;
+    wait_for_schema(&cluster, &[0, 1, 2], &names);
     let old_raft_id = node(&cluster, victim).raft.view.borrow().raft_id;
     cluster.nodes[victim].kill_replicator().await;
     let raft_log_dir = cluster.home(victim).join("replicator/raft/log");
-    wait_until("the Raft log file is corrupted", || {
+    wait::until_true("the Raft log file is corrupted", || {
         let files = std::fs::read_dir(&raft_log_dir).unwrap().flatten();
         let mut log_files = files.filter(|file| {
             file.path()
@@ -242,8 +237,7 @@ async fn node_with_corrupt_raft_log_rejoins_as_new_member() {
         let middle = bytes.len() / 2;
         bytes[middle] ^= 1;
         std::fs::write(file.path(), bytes).is_ok()
-    })
-    .await;
+    });
     cluster.nodes[victim].start_replicator().await;
     create_database(&node(&cluster, victim), "e").await.unwrap();
     let new_raft_id = node(&cluster, victim).raft.view.borrow().raft_id;
@@ -260,7 +254,7 @@ async fn wiped_database_is_restored_from_snapshot() {
         node.start_database().await;
         node.start_replicator().await;
     }
-    let leader = cluster.wait_for_leader().await;
+    let leader = cluster.wait_for_leader();
     let victim = (leader + 1) % 3;
     for number in 0..30 {
         create_database(&node(&cluster, leader), &format!("d{number:02}"))
@@ -268,16 +262,15 @@ async fn wiped_database_is_restored_from_snapshot() {
             .unwrap();
     }
     let expected: Vec<String> = (0..30).map(|number| format!("d{number:02}")).collect();
-    wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
+    wait_for_schema(&cluster, &[0, 1, 2], &expected);
     cluster.nodes[victim].kill_replicator().await;
     cluster.lose_replicator_disk(victim).await;
     cluster.nodes[victim].model.wipe();
     cluster.nodes[victim].start_replicator().await;
-    wait_for_schema(&cluster, &[0, 1, 2], &expected).await;
-    wait_until("it belongs to the cluster", || {
+    wait_for_schema(&cluster, &[0, 1, 2], &expected);
+    wait::until_true("it belongs to the cluster", || {
         !node(&cluster, victim).cluster_id().is_empty()
-    })
-    .await;
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -293,11 +286,10 @@ async fn nodes_with_duplicate_id_reject_each_other() {
     for index in 0..2 {
         let other = &cluster.nodes[1 - index].config.cluster.cluster_addr;
         let node = node(&cluster, index);
-        wait_until("the peer is blocked", || {
+        wait::until_true("the peer is blocked", || {
             let reason = node.directory.block_reason(other).unwrap_or_default();
             reason.contains("node_id 1") && reason.contains(other.as_str())
-        })
-        .await;
+        });
         assert_ne!(local_introduction(&node).phase(), RaftPhase::Formed);
     }
 }
@@ -313,15 +305,14 @@ async fn third_node_rejects_duplicate_node_id() {
     }
     let first = node(&cluster, 0);
     let addresses = [1, 2].map(|index| cluster.nodes[index].config.cluster.cluster_addr.clone());
-    wait_until("one of the duplicates is blocked", || {
+    wait::until_true("one of the duplicates is blocked", || {
         let reasons = addresses.iter();
         let mut reasons = reasons.filter_map(|address| first.directory.block_reason(address));
         reasons.any(|reason| {
             let is_named = |address: &String| reason.contains(address.as_str());
             reason.contains("node_id 2") && addresses.iter().all(is_named)
         })
-    })
-    .await;
+    });
 }
 
 /// Asks a replicator to change the members, and retries until it accepts.
@@ -337,7 +328,7 @@ async fn change_members(node: &Arc<Node>, request: ChangeMembersRequest) {
 #[tokio::test(flavor = "multi_thread")]
 async fn confirmation_of_a_removal_is_refused_for_a_member() {
     let cluster = TestCluster::start(1).await;
-    cluster.wait_for_leader().await;
+    cluster.wait_for_leader();
     let request = ChangeMembersRequest {
         change: Some(change_members_request::Change::ConfirmRemoval(1)),
         ..ChangeMembersRequest::default()
@@ -355,11 +346,11 @@ async fn confirmation_of_a_removal_is_refused_for_a_member() {
 async fn node_keeps_its_raft_id_when_it_is_added_again_at_a_new_address() {
     for count in [2, 3] {
         let mut cluster = TestCluster::start(count).await;
-        let leader = cluster.wait_for_leader().await;
+        let leader = cluster.wait_for_leader();
         let moved = (leader + 1) % count;
         create_database(&node(&cluster, leader), "a").await.unwrap();
         let all_nodes: Vec<usize> = (0..count).collect();
-        wait_for_schema(&cluster, &all_nodes, &["a".into()]).await;
+        wait_for_schema(&cluster, &all_nodes, &["a".into()]);
         let old_raft_id = node(&cluster, moved).raft.view.borrow().raft_id;
         cluster.nodes[moved].kill_replicator().await;
         cluster.nodes[moved].stop_database().await;
@@ -379,7 +370,7 @@ async fn node_keeps_its_raft_id_when_it_is_added_again_at_a_new_address() {
         // In a two-node cluster, send the command to the moved node, because the other node cannot reach it yet.
         let coordinator = if count == 2 { moved } else { leader };
         change_members(&node(&cluster, coordinator), request).await;
-        wait_until("the node is a voter at its new address only", || {
+        wait::until_true("the node is a voter at its new address only", || {
             let members = node(&cluster, leader).raft.view.borrow().members.clone();
             let is_moved = |member: &Member| {
                 member.raft_id == old_raft_id && member.cluster_addr == address && member.voter
@@ -388,11 +379,10 @@ async fn node_keeps_its_raft_id_when_it_is_added_again_at_a_new_address() {
                 && members
                     .iter()
                     .all(|member| member.cluster_addr != old_address)
-        })
-        .await;
+        });
         create_database(&node(&cluster, moved), "b").await.unwrap();
         let expected = ["a", "b"].map(str::to_string);
-        wait_for_schema(&cluster, &all_nodes, &expected).await;
+        wait_for_schema(&cluster, &all_nodes, &expected);
     }
 }
 
@@ -410,29 +400,28 @@ async fn changes_commit_over_high_latency_links() {
         node.start_database().await;
         node.start_replicator().await;
     }
-    cluster.wait_for_leader().await;
+    cluster.wait_for_leader();
     // A proposal that is too slow fails by itself.
     for name in ["a", "b", "c"] {
         create_database(&node(&cluster, 1), name).await.unwrap();
     }
-    wait_for_schema(&cluster, &[0, 1, 2], &["a", "b", "c"].map(str::to_string)).await;
+    wait_for_schema(&cluster, &[0, 1, 2], &["a", "b", "c"].map(str::to_string));
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn lagging_leader_loses_continuous_query_lease() {
     let cluster = TestCluster::start(3).await;
-    let leader = cluster.wait_for_leader().await;
+    let leader = cluster.wait_for_leader();
     let has_lease = |index: usize| {
         let progress = cluster.nodes[index].model.progress.lock();
         progress.role.unwrap_or_default().leads
     };
-    wait_until("the leader holds the lease", || has_lease(leader)).await;
+    wait::until_true("the leader holds the lease", || has_lease(leader));
     let reject_status = &cluster.nodes[leader].model.reject_status;
     reject_status.store(503, Ordering::Relaxed);
     cluster.nodes[(leader + 1) % 3].model.write(10, 10);
-    wait_until("another node holds the lease", || {
+    wait::until_true("another node holds the lease", || {
         !has_lease(leader) && (0..3).any(has_lease)
-    })
-    .await;
+    });
     reject_status.store(0, Ordering::Relaxed);
 }

@@ -6,7 +6,8 @@ mod common;
 
 use std::sync::atomic::Ordering;
 
-use common::{TestCluster, wait_until};
+use common::TestCluster;
+use process_tests::wait;
 use proto::ErrorCode;
 use proto::protocol::{PROTOCOL_VERSIONS, SECURE_PROTOCOL};
 use proto::v1::change::Kind;
@@ -19,7 +20,7 @@ use replicator::status::current_problems;
 #[tokio::test(flavor = "multi_thread")]
 async fn peer_is_accepted_only_if_it_shares_a_protocol_number_and_is_otherwise_told_what_to_do() {
     let cluster = TestCluster::start(2).await;
-    cluster.wait_for_leader().await;
+    cluster.wait_for_leader();
     let [local, peer] = [0, 1].map(|index| &cluster.nodes[index].app().node);
     let check = |min, max| {
         let introduction = Introduction {
@@ -45,7 +46,7 @@ async fn peer_is_accepted_only_if_it_shares_a_protocol_number_and_is_otherwise_t
 #[tokio::test(flavor = "multi_thread")]
 async fn database_that_shares_no_protocol_number_gets_no_change_until_it_is_replaced() {
     let cluster = TestCluster::start(3).await;
-    let leader = cluster.wait_for_leader().await;
+    let leader = cluster.wait_for_leader();
     let proposer = &cluster.nodes[leader].app().node;
     let follower = &cluster.nodes[(leader + 1) % 3];
     let Protocol { min, max } = PROTOCOL_VERSIONS;
@@ -57,47 +58,43 @@ async fn database_that_shares_no_protocol_number_gets_no_change_until_it_is_repl
 
         let index = *proposer.raft.applied.borrow();
         let node = &follower.app().node;
-        wait_until("the entry arrives, and the status has the remedy", || {
+        wait::until_true("the entry arrives, and the status has the remedy", || {
             let problems = current_problems(node).join("\n");
             node.raft.view.borrow().last_log_index >= index
                 && problems.contains(&format!("has protocol {protocol}, but"))
                 && problems.contains("install the same release of both programs")
-        })
-        .await;
+        });
         // The third node applies the change when it learns of the commit. The follower has had the same time.
         let third = &cluster.nodes[(leader + 2) % 3].model;
-        wait_until("the third node applies it", || {
+        wait::until_true("the third node applies it", || {
             third.changes().len() == applied + 1
-        })
-        .await;
+        });
         assert_eq!(follower.model.changes().len(), applied);
 
         follower.model.protocol.store(max, Ordering::Relaxed);
-        wait_until("the change is applied", || {
+        wait::until_true("the change is applied", || {
             follower.model.changes().len() == applied + 1
-        })
-        .await;
+        });
     }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn member_of_the_previous_protocol_holds_back_the_change_that_it_does_not_know() {
     let cluster = TestCluster::start(3).await;
-    let leader = cluster.wait_for_leader().await;
+    let leader = cluster.wait_for_leader();
     let proposer = &cluster.nodes[leader].app().node;
     let old = &cluster.nodes[(leader + 1) % 3];
     let address = old.app().node.address();
     let report = async |protocol| {
         old.model.protocol.store(protocol, Ordering::Relaxed);
-        wait_until("the leader knows all versions", || {
+        wait::until_true("the leader knows all versions", || {
             let peers = proposer.live_cluster_peers();
             let has_version = |peer: &Introduction| {
                 let is_old = peer.sender.as_ref().unwrap().cluster_addr == address;
                 peer.log_id != 0 && (!is_old || peer.protocol.unwrap().max == protocol)
             };
             peers.len() == 2 && peers.iter().all(has_version)
-        })
-        .await;
+        });
     };
     let secure = || Kind::Secure(Secure {});
 

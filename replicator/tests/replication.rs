@@ -6,23 +6,22 @@ mod common;
 
 use std::sync::atomic::Ordering;
 
-use common::{TestCluster, wait_until};
+use common::TestCluster;
+use process_tests::wait;
 
-async fn wait_until_replicated(cluster: &TestCluster, from: usize, to: usize) {
+fn wait_until_replicated(cluster: &TestCluster, from: usize, to: usize) {
     let expected = cluster.nodes[from].model.local_positions();
-    wait_until("all entries arrive, in order and once", || {
+    wait::until_true("all entries arrive, in order and once", || {
         cluster.stored_positions(from, to) == expected
-    })
-    .await;
+    });
 }
 
-async fn wait_until_acknowledged(cluster: &TestCluster, node: usize) {
+fn wait_until_acknowledged(cluster: &TestCluster, node: usize) {
     let model = &cluster.nodes[node].model;
     let last = model.disk.lock().last_position;
-    wait_until("everything is acknowledged", || {
+    wait::until_true("everything is acknowledged", || {
         model.acknowledged() == last
-    })
-    .await;
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -32,10 +31,10 @@ async fn entries_reach_all_peers_once_in_order() {
         node.model.write(500, 300);
     }
     for (from, to) in [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)] {
-        wait_until_replicated(&cluster, from, to).await;
+        wait_until_replicated(&cluster, from, to);
     }
     for node in 0..3 {
-        wait_until_acknowledged(&cluster, node).await;
+        wait_until_acknowledged(&cluster, node);
         let progress = cluster.nodes[node].model.progress.lock().clone();
         assert_eq!(progress.members, 3);
         assert_eq!(progress.peers.len(), 2);
@@ -55,26 +54,24 @@ async fn hints_for_dead_peer_survive_restart() {
     cluster.nodes[0].start_replicator().await;
     let model = cluster.nodes[0].model.clone();
     model.write(300, 1000);
-    wait_until_replicated(&cluster, 0, 1).await;
+    wait_until_replicated(&cluster, 0, 1);
     // Entries for the third node go to the hint log, although it never sent a heartbeat.
-    wait_until_acknowledged(&cluster, 0).await;
+    wait_until_acknowledged(&cluster, 0);
     let positions = model.local_positions();
     model.truncate(300);
     cluster.nodes[0].kill_replicator().await;
     cluster.nodes[0].start_replicator().await;
     model.write(5, 10);
     let expected: Vec<u64> = positions.into_iter().chain(301..=305).collect();
-    wait_until("node 2 receives new entries", || {
+    wait::until_true("node 2 receives new entries", || {
         cluster.stored_positions(0, 1) == expected
-    })
-    .await;
+    });
     cluster.nodes[2].start_database().await;
-    wait_until("node 3 has all entries", || {
+    wait::until_true("node 3 has all entries", || {
         cluster.stored_positions(0, 2) == expected
-    })
-    .await;
+    });
     assert_eq!(cluster.nodes[2].model.gaps(model.wal_id()), []);
-    wait_until_acknowledged(&cluster, 0).await;
+    wait_until_acknowledged(&cluster, 0);
     let hint_log = &cluster.nodes[0].app().node.replication.hint_log;
     assert!(hint_log.written_count.load(Ordering::Relaxed) > 0 || model.acknowledged() == 305);
     let queue = cluster.nodes[0]
@@ -85,10 +82,9 @@ async fn hints_for_dead_peer_survive_restart() {
         .read()
         .clone()
         .unwrap();
-    wait_until("the hint log is empty", || {
+    wait::until_true("the hint log is empty", || {
         queue.read(|queue| queue.hint_range().is_none())
-    })
-    .await;
+    });
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -102,20 +98,18 @@ async fn repeatedly_killed_replicator_loses_no_entries() {
         let model = cluster.nodes[0].model.clone();
         let last = model.write(200, 2000);
         if round % 2 == 0 {
-            wait_until("some entries arrive", || {
+            wait::until_true("some entries arrive", || {
                 !cluster.stored_positions(0, 1).is_empty()
-            })
-            .await;
+            });
         }
         if round == 3 {
             cluster.nodes[1].stop_database().await;
         }
         if round == 4 {
             // No peer accepts entries, so all of them must go to the hint log.
-            wait_until("all entries are acknowledged", || {
+            wait::until_true("all entries are acknowledged", || {
                 model.acknowledged() == last
-            })
-            .await;
+            });
             model.truncate(last);
             cluster.nodes[1].start_database().await;
         }
@@ -123,10 +117,9 @@ async fn repeatedly_killed_replicator_loses_no_entries() {
     }
     cluster.nodes[0].start_replicator().await;
     let expected: Vec<u64> = (1..=1200).collect();
-    wait_until("the peer has all entries", || {
+    wait::until_true("the peer has all entries", || {
         cluster.stored_positions(0, 1) == expected
-    })
-    .await;
+    });
     let wal_id = cluster.nodes[0].model.wal_id();
     assert_eq!(cluster.nodes[1].model.gaps(wal_id), []);
 }
@@ -136,19 +129,18 @@ async fn wiped_peer_receives_remaining_wal_entries() {
     let cluster = TestCluster::start(2).await;
     let model = cluster.nodes[0].model.clone();
     model.write(100, 100);
-    wait_until_replicated(&cluster, 0, 1).await;
-    wait_until_acknowledged(&cluster, 0).await;
+    wait_until_replicated(&cluster, 0, 1);
+    wait_until_acknowledged(&cluster, 0);
     model.truncate(40);
     cluster.nodes[1].model.wipe();
     // No new write is needed: the peer's next heartbeat reveals the wipe and triggers the resend.
     let expected: Vec<u64> = (41..=100).collect();
-    wait_until("the tail is resent", || {
+    wait::until_true("the tail is resent", || {
         cluster.stored_positions(0, 1) == expected
-    })
-    .await;
+    });
     assert_eq!(cluster.nodes[1].model.gaps(model.wal_id()), [(0, 40)]);
     let gap_end = || cluster.nodes[0].model.progress.lock().peers[0].gap_end;
-    wait_until("the gap is reported to the database", || gap_end() == 40).await;
+    wait::until_true("the gap is reported to the database", || gap_end() == 40);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -162,12 +154,11 @@ async fn truncated_wal_entries_become_gap() {
     model.truncate(30);
     cluster.nodes[0].start_replicator().await;
     let expected: Vec<u64> = (31..=50).collect();
-    wait_until("the tail arrives", || {
+    wait::until_true("the tail arrives", || {
         cluster.stored_positions(0, 1) == expected
-    })
-    .await;
+    });
     assert_eq!(cluster.nodes[1].model.gaps(model.wal_id()), [(0, 30)]);
-    wait_until_acknowledged(&cluster, 0).await;
+    wait_until_acknowledged(&cluster, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -183,12 +174,11 @@ async fn rejected_entries_are_retained_and_resent() {
         cluster.nodes[0].model.write(20, 100);
         let requests = cluster.nodes[1].model.requests.clone();
         let previous_count = requests.load(Ordering::Relaxed);
-        wait_until("the peer receives a request", || {
+        wait::until_true("the peer receives a request", || {
             requests.load(Ordering::Relaxed) > previous_count
-        })
-        .await;
-        wait_until_acknowledged(&cluster, 0).await;
+        });
+        wait_until_acknowledged(&cluster, 0);
         reject_status.store(0, Ordering::Relaxed);
-        wait_until_replicated(&cluster, 0, 1).await;
+        wait_until_replicated(&cluster, 0, 1);
     }
 }

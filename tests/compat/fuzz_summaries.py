@@ -77,7 +77,8 @@ def main() -> int:
     os.environ["BENCH_BINARY"] = str(options.node.resolve())
     # The S3 service is looked up in the directory `tools` beside this one, where the process tests install it.
     cache = pathlib.Path(os.environ.get("XDG_CACHE_HOME") or pathlib.Path.home() / ".cache")
-    os.environ["BENCH_CACHE"] = str(cache / "hyperbytedb" / "bench")
+    setup_cache = pathlib.Path(os.environ.get("HYPERBYTEDB_CACHE") or cache / "hyperbytedb")
+    os.environ["BENCH_CACHE"] = str(setup_cache / "bench")
     first, _, last = options.seeds.partition("-")
     seeds = range(int(first), int(last or first) + 1)
     with concurrent.futures.ProcessPoolExecutor(PARALLEL_RUNS) as pool:

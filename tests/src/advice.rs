@@ -1,8 +1,6 @@
 //! Follows the advice in a message to the letter.
 
-use std::process::Command;
-
-use crate::{binary, tools};
+use crate::{binary, environment, tools};
 
 /// The first text in backticks that begins with `start`.
 #[must_use]
@@ -34,7 +32,7 @@ fn paste(text: &str, variables: &[(&str, &str)]) {
     let elsewhere = tempfile::tempdir().expect("a temporary directory");
 
     tools::run(
-        Command::new("sh")
+        environment::command("sh")
             .args(["-ec", &script])
             .arg(binary::hyperbytedb())
             .env("XDG_CONFIG_HOME", elsewhere.path())

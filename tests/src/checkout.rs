@@ -7,7 +7,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::{binary, tools};
+use crate::{binary, environment, tools};
 
 /// The beginnings of the variables through which the build of the tests would reach into a build in a copy.
 const BUILD_VARIABLES: [&str; 9] = [
@@ -36,7 +36,7 @@ impl Checkout {
         let copy = "git ls-files -z --cached --others --exclude-standard |
             tar --create --null --ignore-failed-read --files-from - |
             tar --extract --no-same-owner --directory \"$0\"";
-        let mut shell = Command::new("bash");
+        let mut shell = environment::build_command("bash");
         shell.args(["-o", "pipefail", "-c", copy]);
         shell.arg(directory.path());
         tools::run(shell.current_dir(crate::tests_path("..")));
@@ -78,7 +78,7 @@ impl Checkout {
     /// A command that runs a program in the copy, as from a user's shell.
     #[must_use]
     pub fn command(&self, program: impl AsRef<OsStr>) -> Command {
-        let mut command = Command::new(program);
+        let mut command = environment::build_command(program);
         for (name, _) in std::env::vars_os() {
             let text = name.to_string_lossy();
             if BUILD_VARIABLES.iter().any(|start| text.starts_with(start)) {

@@ -8,8 +8,8 @@ use ureq::http::{HeaderMap, Request};
 use ureq::tls::TlsConfig;
 use ureq::{Agent, AsSendBody};
 
-/// Longer than any timeout of the server.
-const TIMEOUT: Duration = Duration::from_secs(60);
+use crate::wait;
+
 /// The largest response that is read.
 const MAX_REPLY_BYTES: u64 = 1 << 30;
 
@@ -32,7 +32,7 @@ impl Client {
     /// A client for the server at `url`, which must not contain a path.
     #[must_use]
     pub fn new(url: &str) -> Self {
-        Self::with_timeout(url, TIMEOUT)
+        Self::with_timeout(url, wait::DEADLINE)
     }
 
     /// As [`Client::new`], for requests that may take longer than usual.
@@ -149,7 +149,7 @@ impl Client {
 
     /// Writes the memtables to files, and compacts nothing.
     pub fn flush(&self) {
-        let body = r#"{"measurement": "no such measurement", "wait_secs": 60}"#;
+        let body = serde_json::json!({"measurement": "no such measurement", "wait_secs": wait::DEADLINE.as_secs()}).to_string();
         let reply = self.send("POST", "/api/v1/compact", &[], body);
         let reply = reply.expect("a reply");
         assert_eq!(reply.status, 200, "{}", reply.text());

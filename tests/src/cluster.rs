@@ -14,22 +14,29 @@ use crate::https::SelfSignedCert;
 use crate::network::Network;
 use crate::node::quote_path;
 use crate::tools::free_address;
-use crate::{Client, Sandbox, wait};
+use crate::{Client, Sandbox, process, wait};
 
-/// The time within which all nodes must agree again after a fault.
-pub const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
+/// So long that a busy machine causes no election. Replacing a stopped leader then takes up to 20 seconds, and the leader's
+/// lease, a handover and the time until a lost majority is noticed are longer too.
+const ELECTION_TIMEOUT_MS: u32 = 5000;
 
 /// The directories of a node.
 pub const STATE_DIRS: [&str; 4] = ["data", "wal", "meta", "replicator"];
 
-/// Deletes directories of a stopped node.
+/// Deletes directories of a node.
+///
+/// # Panics
+/// If the program that uses one of them is neither stopped nor frozen.
+#[track_caller]
 pub fn wipe(sandbox_dir: &Path, directories: &[&str]) {
+    process::assert_at_rest(sandbox_dir, directories);
     for directory in directories {
         fs::remove_dir_all(sandbox_dir.join(directory)).expect("a directory that can be removed");
     }
 }
 
-/// Nodes of a cluster. Running processes are killed on drop.
+/// Nodes of a cluster. Running processes are killed on drop. The cluster keeps its leader even on a busy machine, unless
+/// the test asks for [`Cluster::with_elections`].
 #[derive(Debug)]
 pub struct Cluster {
     pub nodes: Vec<ClusterNode>,
@@ -86,6 +93,7 @@ impl Cluster {
             let quote = |value: &str| format!("\"{value}\"");
             for (key, value) in [
                 ("enabled", "true".to_string()),
+                ("raft_election_timeout_ms", ELECTION_TIMEOUT_MS.to_string()),
                 ("cluster_addr", quote(address)),
                 ("replicator_addr", quote(replicator_address)),
                 ("peers", quote(&peers.join(", "))),
@@ -136,10 +144,14 @@ impl Cluster {
         self
     }
 
-    /// Keeps a busy machine from causing an election, for a test that assumes that there is none. Replacing a stopped
-    /// leader then takes up to 20 seconds.
-    pub fn avoid_elections(&mut self) {
-        self.set("cluster", "raft_election_timeout_ms", "5000");
+    /// Gives the nodes the product's election timeout, for a test that stops or cuts off a member. A busy machine can then
+    /// cause an election at any time, so the test must not assume that the leader stays.
+    #[must_use]
+    pub fn with_elections(mut self) -> Self {
+        for node in &mut self.nodes {
+            node.sandbox.unset("cluster", "raft_election_timeout_ms");
+        }
+        self
     }
 
     /// Sets a key in the configuration of all nodes.
@@ -193,7 +205,7 @@ impl Cluster {
 
     /// Executes a schema change on a node, and retries while there is no leader.
     pub fn change_schema(&self, index: usize, database: &str, statement: &str) {
-        wait::until(statement, RECOVERY_TIMEOUT, || {
+        wait::until(statement, || {
             let reply = self.client(index).try_query(database, statement).ok()?;
             let is_done = reply.status == 200 && !reply.text().contains("error");
             assert!(is_done || reply.status == 503, "{}", reply.text());
@@ -204,7 +216,7 @@ impl Cluster {
     /// The index of the leader, once all running nodes agree on it.
     #[must_use]
     pub fn leader(&self) -> usize {
-        wait::until("all nodes know one leader", RECOVERY_TIMEOUT, || {
+        wait::until("all nodes know one leader", || {
             let running = self.nodes.iter().filter(|node| node.is_running());
             let leader_ids: Option<Vec<u64>> = running.map(ClusterNode::leader_id).collect();
             let leader_ids = leader_ids
@@ -234,7 +246,7 @@ impl Cluster {
     /// Like [`Cluster::assert_contains`], but waits for the points. Equal counts do not show that they have arrived,
     /// since nodes may lack different ones.
     pub fn wait_for_points(&self, database: &str, query: &str, numbers: &BTreeSet<u64>) {
-        self.assert_contains_within(RECOVERY_TIMEOUT, database, query, numbers);
+        self.assert_contains_within(wait::DEADLINE, database, query, numbers);
     }
 
     fn assert_contains_within(
@@ -264,7 +276,7 @@ impl Cluster {
 
     /// Waits until every running node knows a leader and is a member.
     pub fn wait_for_leader(&self) {
-        wait::until("a leader is known everywhere", RECOVERY_TIMEOUT, || {
+        wait::until("a leader is known everywhere", || {
             let mut running = self.nodes.iter().filter(|node| node.is_running());
             let is_ready = |node: &ClusterNode| node.leader_id().is_some() && node.is_ready();
             running.all(is_ready).then_some(())
@@ -274,7 +286,7 @@ impl Cluster {
     /// Waits until each running node knows all of them as voters.
     pub fn wait_for_voters(&self) {
         let running = || self.nodes.iter().filter(|node| node.is_running());
-        wait::until("all nodes vote", RECOVERY_TIMEOUT, || {
+        wait::until("all nodes vote", || {
             let count = running().count();
             running()
                 .all(|node| node.voter_count() == count)
@@ -286,7 +298,7 @@ impl Cluster {
     pub fn wait_until_settled(&self) {
         let running: Vec<_> = self.nodes.iter().filter(|node| node.is_running()).collect();
 
-        wait::eventually(RECOVERY_TIMEOUT, || {
+        wait::eventually(|| {
             let leader_id = running[0].leader_id().expect("a leader");
             for node in &running {
                 let address = &node.address;
@@ -302,8 +314,9 @@ impl Cluster {
     pub fn wait_in_sync(&self, index: usize) {
         let sandbox = &self.nodes[index].sandbox;
         let config = sandbox.write_config();
-        let mut command = sandbox.command(&["cluster", "status", "--wait-equal", "60", "--config"]);
-        command.arg(config);
+        let seconds = wait::DEADLINE.as_secs().to_string();
+        let mut command = sandbox.command(&["cluster", "status", "--wait-equal", &seconds]);
+        command.arg("--config").arg(config);
         let output = command.output().expect("the command");
         let stderr = String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "{stderr}");
@@ -319,7 +332,7 @@ impl Cluster {
     /// Waits until all running nodes return the same response to a query, and the predicate accepts it.
     pub fn wait_converged(&self, database: &str, query: &str, predicate: impl Fn(&Value) -> bool) {
         let mut responses = Vec::new();
-        let converged = wait::within(RECOVERY_TIMEOUT, || {
+        let converged = wait::within(wait::DEADLINE, || {
             let running = self.nodes.iter().filter(|node| node.database.is_some());
             responses = running
                 .map(|node| {

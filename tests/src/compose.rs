@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::{privileges, tools};
+use crate::{environment, privileges, tools};
 
 pub mod docker;
 pub mod image;
@@ -59,7 +59,7 @@ fn compose_script() -> PathBuf {
 #[must_use]
 pub fn resolve_services(profile: &str) -> Value {
     privileges::require_root();
-    let mut compose = Command::new(compose_script());
+    let mut compose = environment::build_command(compose_script());
     compose.arg("-f").arg(compose_file());
     compose.args(profile_flags(profile));
     let output = compose.args(["--profile", "*", "config"]).envs(SECRETS);
@@ -77,7 +77,7 @@ pub fn resolve_services(profile: &str) -> Value {
 #[must_use]
 pub fn yaml_to_json(yaml: &str) -> Value {
     let to_json = "import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.argv[1])))";
-    let json = tools::run(Command::new("/usr/bin/python3").args(["-c", to_json, yaml]));
+    let json = tools::run(environment::command("/usr/bin/python3").args(["-c", to_json, yaml]));
     serde_json::from_str(&json).expect("JSON")
 }
 

@@ -4,10 +4,9 @@ use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use crate::node::find_files;
-use crate::{privileges, tools};
+use crate::{environment, privileges, tools};
 
 /// Few enough to use them up quickly.
 const INODES: u32 = 20_000;
@@ -24,7 +23,7 @@ impl SmallDisk {
     pub fn mount(mount_point: &Path, mib: u32) -> Self {
         privileges::require_root();
         std::fs::create_dir_all(mount_point).expect("a mount point");
-        let mut mount = Command::new("mount");
+        let mut mount = environment::command("mount");
         mount.args([
             "-t",
             "tmpfs",
@@ -86,7 +85,7 @@ impl SmallDisk {
 impl Drop for SmallDisk {
     fn drop(&mut self) {
         // A lazy unmount, because a failed test may leave a process that still uses the disk.
-        let result = Command::new("umount")
+        let result = environment::command("umount")
             .arg("-l")
             .arg(&self.mount_point)
             .status();

@@ -216,7 +216,7 @@ mod tests {
     fn proxy_can_block_delay_throttle_and_reset_a_connection() {
         let proxy = FaultProxy::start("127.0.0.1", &start_echo_server());
         let mut stream = TcpStream::connect(proxy.address()).expect("the proxy");
-        let long_timeout = Duration::from_secs(10);
+        let long_timeout = crate::wait::DEADLINE;
         assert!(round_trip(&mut stream, long_timeout));
         proxy.set(LinkFaults::default(), LinkFaults::BLOCKED);
         assert!(!round_trip(&mut stream, Duration::from_millis(100)), "back");

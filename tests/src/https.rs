@@ -4,7 +4,6 @@ use std::fs;
 use std::io;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 
 use rustls::crypto::{CryptoProvider, ring};
@@ -13,7 +12,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
 use crate::raw::{RawConnection, RawReply};
-use crate::tools;
+use crate::{environment, tools};
 
 /// A certificate authority.
 #[derive(Debug, Clone)]
@@ -55,7 +54,7 @@ pub const KEY_KINDS: [(&str, &[&str]); 5] = [
 pub const FASTEST_KEY_KIND: &[&str] = KEY_KINDS[2].1;
 
 fn openssl(arguments: &[&str]) -> String {
-    tools::run(Command::new("openssl").args(arguments))
+    tools::run(environment::command("openssl").args(arguments))
 }
 
 fn path_str(path: &Path) -> &str {
@@ -65,7 +64,7 @@ fn path_str(path: &Path) -> &str {
 /// Writes a new key to a file.
 pub fn generate_key(path: &Path, kind: &[&str]) {
     // Standard error only contains progress and warnings.
-    let output = Command::new("openssl").args(kind).output();
+    let output = environment::command("openssl").args(kind).output();
     let output = output.expect("openssl");
     assert!(output.status.success(), "openssl {kind:?}");
     fs::write(path, output.stdout).expect("a key file");
@@ -208,7 +207,7 @@ impl SelfSignedCert {
         fs::create_dir_all(&directory).expect("a directory");
         let [certificate, key] = ["certificate", "key"].map(|name| directory.join(name));
         tools::run(
-            Command::new("openssl")
+            environment::command("openssl")
                 .env("LD_PRELOAD", tools::faketime())
                 .env("FAKETIME", "-2d")
                 .args(["req", "-x509", "-newkey", "ec", "-nodes"])

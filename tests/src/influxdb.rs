@@ -2,17 +2,12 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 
 use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::tools::{self, ChildGuard};
-use crate::wait;
-
-/// The timeout for startup.
-const START_TIMEOUT: Duration = Duration::from_secs(30);
+use crate::{environment, wait};
 
 /// A running InfluxDB with its files in a temporary directory.
 #[derive(Debug)]
@@ -20,7 +15,7 @@ pub struct InfluxDb {
     client: Client,
     /// The address for backups.
     rpc_address: String,
-    _process: ChildGuard,
+    process: ChildGuard,
     directory: TempDir,
 }
 
@@ -54,20 +49,20 @@ impl InfluxDb {
         )
         .expect("its configuration");
         // Limit InfluxDB's memory, because a faulty statement once made it use up all the memory of a machine.
-        let mut command = Command::new("prlimit");
+        let mut command = environment::command("prlimit");
         command.arg("--as=16000000000").arg(program);
         command.arg("run").arg("-config").arg(&config);
         command.envs(variables.iter().copied());
         let process = tools::start(&mut command, &directory.path().join("influxdb.log"));
         let client = Client::new(&format!("http://{http_address}"));
-        wait::until("InfluxDB responds", START_TIMEOUT, || {
+        wait::until("InfluxDB responds", || {
             let reply = client.send("GET", "/ping", &[], ());
             reply.ok().filter(|reply| reply.status == 204)
         });
         Self {
             client,
             rpc_address,
-            _process: process,
+            process,
             directory,
         }
     }
@@ -83,10 +78,23 @@ impl InfluxDb {
         self.directory.path()
     }
 
+    /// Copies the server's `meta`, `data` and `wal` as they are at one moment.
+    #[must_use]
+    pub fn copy_files(&self) -> TempDir {
+        let copy = tempfile::tempdir().expect("a temporary directory");
+        let mut command = environment::command("cp");
+        command
+            .args(["-a", "meta", "data", "wal"])
+            .arg(copy.path())
+            .current_dir(self.directory());
+        self.process.frozen(|| tools::run(&mut command));
+        copy
+    }
+
     /// Writes a backup to a directory. If `database` is given, backs up that database in the legacy format. Otherwise
     /// backs up everything in the portable format.
     pub fn back_up(&self, directory: &Path, database: Option<&str>) {
-        let mut command = Command::new("influxd");
+        let mut command = environment::command("influxd");
         command.args(["backup", "-host", &self.rpc_address]);
         match database {
             None => command.arg("-portable"),

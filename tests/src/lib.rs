@@ -25,12 +25,14 @@ pub mod first_pages;
 pub mod http_faults;
 pub mod https;
 pub mod influxdb;
+mod logs;
 pub mod machines;
 pub mod manual;
 pub mod mirror;
 pub mod network;
 pub mod node;
 pub mod privileges;
+pub mod process;
 pub mod prometheus;
 pub mod protobuf;
 pub mod raw;
@@ -38,7 +40,6 @@ pub mod s3_service;
 pub mod snapshot;
 pub mod tools;
 pub mod troubles;
-pub mod wait;
 pub mod writers;
 
 pub use checkout::Checkout;
@@ -50,7 +51,7 @@ pub use node::{Node, Sandbox};
 pub use prometheus::Prometheus;
 pub use s3_service::S3Service;
 pub use snapshot::DiskSnapshot;
-pub use test_support::{random, setting};
+pub use test_support::{environment, random, setting, wait};
 pub use writers::WriterPool;
 
 /// Resolves a path relative to this crate's directory. The directory is determined at run time because several

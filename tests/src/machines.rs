@@ -2,15 +2,12 @@
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use tempfile::TempDir;
 
 use crate::manual::{CodeBlock, assert_output_matches};
 use crate::node::kill_and_reap;
-use crate::{privileges, tools, wait};
-
-const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
+use crate::{environment, privileges, tools, wait};
 
 /// Several machines, named db1, db2 and so on, as in the manual. They are stopped on drop.
 #[derive(Debug)]
@@ -21,7 +18,7 @@ pub struct MachineGroup {
 }
 
 fn machines_script(action: &str, directory: &Path) -> Command {
-    let mut command = Command::new(crate::tests_path("../scripts/machines"));
+    let mut command = environment::command(crate::tests_path("../scripts/machines"));
     command.arg(action).arg(directory);
     command
 }
@@ -35,7 +32,7 @@ fn boot_machines(directory: &Path, root: &Path, count: usize) -> Child {
         .spawn()
         .expect("scripts/machines");
 
-    let booted = wait::within(BOOT_TIMEOUT, || {
+    let booted = wait::within(wait::DEADLINE, || {
         let exited = process.try_wait().expect("its state").is_some();
         (exited || directory.join("booted").exists()).then_some(!exited)
     });
@@ -51,11 +48,11 @@ fn boot_machines(directory: &Path, root: &Path, count: usize) -> Child {
 pub fn debian_root() -> TempDir {
     privileges::require_root();
     let root = tempfile::tempdir().expect("a directory");
-    let mut script = Command::new(crate::tests_path("../scripts/docker"));
+    let mut script = environment::build_command(crate::tests_path("../scripts/docker"));
     tools::run(script.arg("root").arg(root.path()));
     let prepare = "rm etc/apt/sources.list
         echo 'APT::Get::Assume-Yes \"true\";' >etc/apt/apt.conf.d/test";
-    let mut shell = Command::new("sh");
+    let mut shell = environment::command("sh");
     tools::run(shell.args(["-ec", prepare]).current_dir(root.path()));
     root
 }

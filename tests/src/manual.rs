@@ -21,7 +21,7 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-use crate::{binary, privileges, tools};
+use crate::{binary, environment, logs, privileges, tools};
 
 /// The timeout for a page's commands, in seconds.
 const TIMEOUT_SECS: &str = "300";
@@ -166,7 +166,7 @@ impl IsolatedShell {
     fn command(&self, script: &str) -> Command {
         let path = std::env::var("PATH").unwrap_or_default();
         let programs = self.programs.path().display();
-        let mut command = Command::new("timeout");
+        let mut command = environment::command("timeout");
         command.args(["--signal=KILL", TIMEOUT_SECS, "unshare"]);
         if !privileges::is_root() {
             command.args(["--user", "--map-root-user"]);
@@ -178,16 +178,8 @@ impl IsolatedShell {
             .arg(format!("exec 2>&1; ip link set lo up; {script}"))
             .current_dir(self.path())
             .env("PATH", format!("{programs}:{path}:/usr/sbin:/sbin"))
-            .env("XDG_CONFIG_HOME", self.programs.path().join("config"))
-            .env("no_proxy", "*");
-        for (name, _) in std::env::vars_os() {
-            let text = name.to_string_lossy();
-            let is_setting = text.starts_with("HYPERBYTEDB_") || text.starts_with("INFLUXDB_");
-            // A node finds the engine library in the cache.
-            if is_setting && text != "HYPERBYTEDB_CACHE" {
-                command.env_remove(name);
-            }
-        }
+            .env("HOME", self.programs.path())
+            .env("XDG_CONFIG_HOME", self.programs.path().join("config"));
         // A reader of the manual may have set this variable.
         command.env("HYPERBYTEDB_URL", "http://127.0.0.1:8086");
         command
@@ -221,6 +213,12 @@ impl IsolatedShell {
     }
 }
 
+impl Drop for IsolatedShell {
+    fn drop(&mut self) {
+        logs::print_all_on_failure(self.path());
+    }
+}
+
 /// Creates a stand-in for the DuckDB CLI that supports `-c STATEMENT`. It is a script that uses the Python library.
 #[must_use]
 pub fn duckdb(directory: &Path) -> PathBuf {
@@ -231,7 +229,7 @@ pub fn duckdb(directory: &Path) -> PathBuf {
     );
     let path = directory.join("duckdb");
     fs::write(&path, program).expect("the script");
-    tools::run(Command::new("chmod").arg("+x").arg(&path));
+    tools::run(environment::command("chmod").arg("+x").arg(&path));
     path
 }
 

@@ -4,14 +4,11 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::node::find_files;
 use crate::{Client, S3Service, Sandbox, wait};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The objects of one node.
 pub struct MirrorObjects(PathBuf);
@@ -89,7 +86,7 @@ impl MirrorObjects {
     /// Flushes a node, and waits until the bucket has its files and no others.
     pub fn wait_until_equal_to(&self, sandbox: &Sandbox, client: &Client) {
         client.flush();
-        wait::until("the bucket equals the node", TIMEOUT, || {
+        wait::until("the bucket equals the node", || {
             self.is_equal_to(sandbox).then_some(())
         });
     }
@@ -98,9 +95,7 @@ impl MirrorObjects {
     pub fn wait_for_beats(&self, count: usize) {
         for _ in 0..count {
             let previous = self.beat();
-            wait::until("a beat", TIMEOUT, || {
-                (self.beat() != previous).then_some(())
-            });
+            wait::until("a beat", || (self.beat() != previous).then_some(()));
         }
     }
 }
@@ -108,7 +103,7 @@ impl MirrorObjects {
 /// Waits until a node fails `/health` because it must not change its bucket, and returns the reason.
 #[must_use]
 pub fn wait_for_refusal(client: &Client) -> String {
-    wait::until("the mirror is refused", TIMEOUT, || refusal(client))
+    wait::until("the mirror is refused", || refusal(client))
 }
 
 #[must_use]

@@ -2,10 +2,10 @@
 //! between them.
 //! Needs root, iproute2 and nftables.
 
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use crate::{privileges, tools};
+use crate::{environment, privileges, tools};
 
 /// The number of subnets, which differ in the third octet of their addresses.
 const SUBNET_COUNT: u32 = 250;
@@ -19,7 +19,7 @@ pub struct Network {
 }
 
 fn run(program: &str, arguments: &[&str]) -> Result<(), String> {
-    let result = Command::new(program)
+    let result = environment::command(program)
         .args(arguments)
         .stdin(Stdio::null())
         .output();

@@ -6,23 +6,19 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
-use std::time::Duration;
 
 use tempfile::TempDir;
 
 use crate::binary;
 use crate::client::Client;
-use crate::{privileges, wait};
+use crate::process::{self, Frozen};
+use crate::{environment, logs, privileges, wait};
 
-/// The timeout for startup, including WAL replay.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// The timeout for a clean shutdown.
-const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The log message in which the server reports its address.
 const HTTP_LISTEN_MESSAGE: &str = "listening on http";
 
 /// A directory with the data, configuration and log of a node. It is removed when the sandbox and all its nodes are
-/// dropped, unless the test failed.
+/// dropped, unless the test failed. Such a test also prints the end of the logs.
 #[derive(Debug)]
 pub struct Sandbox {
     directory: Arc<SandboxDirectory>,
@@ -200,7 +196,7 @@ impl Sandbox {
     pub fn start_unready(&self) -> Node {
         let offset = fs::metadata(self.log_path()).map_or(0, |metadata| metadata.len());
         let mut child = self.spawn();
-        let url = wait::within(START_TIMEOUT, || {
+        let url = wait::within(wait::DEADLINE, || {
             if let Some(status) = child.try_wait().expect("the state of the node") {
                 panic!("the node exited during startup ({status}):\n{}", self.log());
             }
@@ -226,7 +222,7 @@ impl Sandbox {
             // Some nodes require a client certificate.
             return node;
         }
-        let ready = wait::within(START_TIMEOUT, || {
+        let ready = wait::within(wait::DEADLINE, || {
             // `/health` would fail if files are corrupt. A node of a cluster may have to wait for its peers.
             let ready = node.client.send("GET", "/ready", &[], ()).ok();
             ready.filter(|reply| reply.status == 200 || reply.text().contains("member_state"))
@@ -237,6 +233,15 @@ impl Sandbox {
             self.log()
         );
         node
+    }
+
+    /// Stops a node, and starts it with a further setting. A test of a short timeout prepares its data first, because the
+    /// timeout would also limit that.
+    #[must_use]
+    pub fn restart_with(&mut self, node: Node, section: &str, key: &str, value: &str) -> Node {
+        node.stop();
+        self.set(section, key, value);
+        self.start()
     }
 
     /// Starts the process without waiting for it.
@@ -261,7 +266,7 @@ impl Sandbox {
     pub fn run_until_exit(&self) -> ProcessExit {
         let offset = self.log().len();
         let mut child = self.spawn();
-        let status = wait::within(START_TIMEOUT, || {
+        let status = wait::within(wait::DEADLINE, || {
             child.try_wait().expect("the state of the node")
         });
         let Some(status) = status else {
@@ -274,7 +279,7 @@ impl Sandbox {
         }
     }
 
-    /// A command that runs the server binary in the sandbox, ignoring settings from the environment.
+    /// A command that runs the server binary in the sandbox.
     #[must_use]
     pub fn command(&self, arguments: &[&str]) -> Command {
         self.command_for(&binary::hyperbytedb(), arguments)
@@ -296,23 +301,17 @@ impl Sandbox {
         let other_build = self.other_build.as_ref().zip(binary.file_name());
         let binary = other_build.map_or(binary.into(), |(build, name)| build.join(name));
         let mut command = match self.launcher.split_first() {
-            None => Command::new(binary),
+            None => environment::command(binary),
             Some((launcher, launcher_args)) => {
-                let mut command = Command::new(launcher);
+                let mut command = environment::command(launcher);
                 command.args(launcher_args).arg(binary);
                 command
             }
         };
-        for (name, _) in std::env::vars_os() {
-            let text = name.to_string_lossy();
-            if text.starts_with("HYPERBYTEDB__") || text.starts_with("INFLUXDB_") {
-                command.env_remove(name);
-            }
-        }
         command
             .args(arguments)
             .current_dir(self.path())
-            // Keeps the developer's login out of reach.
+            .env("HOME", self.path())
             .env("XDG_CONFIG_HOME", self.path().join("config"))
             .stdin(Stdio::null());
         command
@@ -349,6 +348,7 @@ impl Sandbox {
 impl Drop for SandboxDirectory {
     fn drop(&mut self) {
         if std::thread::panicking() {
+            logs::print_all_on_failure(self.0.path());
             self.0.disable_cleanup(true);
             eprintln!(
                 "kept: {} (node.log, data, wal, meta)",
@@ -384,11 +384,21 @@ impl Node {
     /// The resident memory in bytes, according to the kernel.
     #[must_use]
     pub fn resident_bytes(&self) -> u64 {
+        self.memory_bytes("VmRSS:")
+    }
+
+    /// The most resident memory that the node has had, in MiB.
+    #[must_use]
+    pub fn peak_mib(&self) -> u64 {
+        self.memory_bytes("VmHWM:") >> 20
+    }
+
+    fn memory_bytes(&self, label: &str) -> u64 {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id()));
         let status = status.expect("the state of the process");
-        let line = status.lines().find(|line| line.starts_with("VmRSS:"));
+        let line = status.lines().find(|line| line.starts_with(label));
         let kilobytes = line.and_then(|line| line.split_whitespace().nth(1)?.parse::<u64>().ok());
-        kilobytes.expect("VmRSS in kB") << 10
+        kilobytes.expect("a size in kB") << 10
     }
 
     /// The port of the node.
@@ -420,27 +430,25 @@ impl Node {
 
     /// Sets a soft limit of the running process, such as `nofile` or `fsize`.
     pub fn set_limit(&self, resource: &str, value: &str) {
-        let mut command = Command::new("prlimit");
+        let mut command = environment::command("prlimit");
         command.arg(format!("--pid={}", self.pid()));
         crate::tools::run(command.arg(format!("--{resource}={value}:")));
     }
 
-    /// Suspends all threads of the node, until it gets the signal `CONT`.
-    pub fn freeze(&self) {
-        self.signal("STOP");
-        let is_stopped = |thread: fs::DirEntry| {
-            let status = fs::read_to_string(thread.path().join("status"));
-            status.is_ok_and(|status| status.contains("(stopped)"))
-        };
-        wait::until("the node is frozen", STOP_TIMEOUT, || {
-            let threads = fs::read_dir(format!("/proc/{}/task", self.pid())).ok()?;
-            threads.flatten().all(is_stopped).then_some(())
-        });
+    /// Runs `work` while all threads of the node are suspended.
+    pub fn frozen<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _frozen = self.freeze();
+        work()
+    }
+
+    /// Suspends all threads of the node until the result is dropped, for work that cannot borrow the node.
+    pub fn freeze(&self) -> Frozen {
+        Frozen::new(self.pid())
     }
 
     /// Waits for the node to exit; panics unless it exits successfully.
     pub fn wait_stopped(mut self) {
-        let status = wait::until("the node stops", STOP_TIMEOUT, || {
+        let status = wait::until("the node stops", || {
             self.child.try_wait().expect("the state of the node")
         });
         assert!(status.success(), "the node stopped with {status}");
@@ -462,14 +470,9 @@ impl Drop for Node {
     }
 }
 
-/// Sends a signal to a process through the shell, because the standard library supports only SIGKILL.
+/// Sends a signal, such as `TERM`, to a process.
 pub fn signal(child: &Child, name: &str) {
-    let status = Command::new("sh")
-        .arg("-c")
-        .arg(format!("kill -{name} {}", child.id()))
-        .status()
-        .expect("a shell");
-    assert!(status.success(), "no signal could be sent");
+    process::signal(child.id(), name);
 }
 
 /// Kills a process with SIGKILL and waits for it to exit.

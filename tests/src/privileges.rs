@@ -52,9 +52,7 @@ fn require_name_ending(endings: &[&str]) {
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
-
-    use crate::{tests_path, tools};
+    use crate::{environment, tests_path, tools};
 
     #[test]
     #[should_panic(expected = "must end in _as_root")]
@@ -65,7 +63,7 @@ mod tests {
     #[test]
     fn wrapper_takes_roots_powers_from_a_test_as_root() {
         super::require_root();
-        let mut wrapper = Command::new(tests_path("../scripts/lib/test-wrapper"));
+        let mut wrapper = environment::command(tests_path("../scripts/lib/test-wrapper"));
         let status = tools::run(wrapper.args(["cat", "/proc/self/status"]));
         assert!(status.contains("CapEff:\t0000000000000000"), "{status}");
     }

@@ -1,17 +1,15 @@
 //! A real Prometheus that scrapes nodes, or receives samples.
 
 use std::fs;
-use std::process::Command;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::client::url_encode;
 use crate::tools::{self, ChildGuard};
-use crate::{Client, Cluster, wait};
+use crate::{Client, Cluster, environment, wait};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest delay of an alert, and the longest range that it looks back, once they are shortened.
 const MAX_DELAY_SECONDS: u64 = 5;
 const MAX_RANGE_SECONDS: u64 = 20;
@@ -86,7 +84,7 @@ impl Prometheus {
         ] {
             fs::write(directory.path().join(name), text).expect("the configuration");
         }
-        let mut command = Command::new(program);
+        let mut command = environment::command(program);
         command.args(["--config.file=prometheus.yml", "--storage.tsdb.path=tsdb"]);
         command.args(["--web.listen-address", &address]);
         command.arg("--web.enable-remote-write-receiver");
@@ -143,7 +141,7 @@ impl Prometheus {
 
     /// Waits until a query has a sample, and returns it.
     pub fn wait_for(&self, query: &str) -> Value {
-        wait::until(query, TIMEOUT, || self.sample(query))
+        wait::until(query, || self.sample(query))
     }
 
     /// Waits for a scrape of each target, successful or not, that begins after this call.

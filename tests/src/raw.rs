@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-/// Longer than any timeout of the server.
+/// Longer than the timeouts of a request, but well below `server.idle_timeout_secs`, which closes any connection.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection whose responses are read in order.

@@ -3,16 +3,14 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Duration;
 
 use tempfile::TempDir;
 
 use crate::client::Client;
 use crate::node::Sandbox;
 use crate::tools::{self, ChildGuard};
-use crate::wait;
+use crate::{environment, wait};
 
-const START_TIMEOUT: Duration = Duration::from_secs(60);
 const BUCKET: &str = "files";
 const ACCESS_KEY: &str = "key";
 /// MinIO requires at least eight characters.
@@ -50,7 +48,7 @@ impl S3Service {
     #[must_use]
     pub fn moto() -> Self {
         let python = tools::python("moto");
-        let mut command = Command::new(python);
+        let mut command = environment::command(python);
         let service = Self::start(
             S3Implementation::Moto,
             &mut command,
@@ -67,7 +65,7 @@ impl S3Service {
     #[must_use]
     pub fn s3s() -> Self {
         let program = tools::s3s_fs();
-        let mut command = Command::new(program);
+        let mut command = environment::command(program);
         command.args(["--access-key", ACCESS_KEY, "--secret-key", SECRET_KEY]);
         let service = Self::start(
             S3Implementation::S3s,
@@ -78,7 +76,7 @@ impl S3Service {
             },
         );
         service.create_bucket_directory();
-        wait::until("s3s-fs responds", START_TIMEOUT, || {
+        wait::until("s3s-fs responds", || {
             service.client.send("GET", "/", &[], "").ok()
         });
         service
@@ -88,11 +86,8 @@ impl S3Service {
     /// `make minio` requires it.
     #[must_use]
     pub fn minio() -> Self {
-        let mut command = Command::new("minio");
-        // Settings from the environment could connect it to other services.
+        let mut command = environment::command("minio");
         command
-            .env_clear()
-            .env("PATH", std::env::var_os("PATH").unwrap_or_default())
             .env("MINIO_ROOT_USER", ACCESS_KEY)
             .env("MINIO_ROOT_PASSWORD", SECRET_KEY)
             .env("MINIO_UPDATE", "off")
@@ -140,7 +135,7 @@ impl S3Service {
     fn wait_for_ok(&self, method: &str, target: &str) {
         let is_moto = self.implementation == S3Implementation::Moto;
         let headers: &[_] = if is_moto { &[AUTH_HEADER] } else { &[] };
-        wait::until("the service is ready", START_TIMEOUT, || {
+        wait::until("the service is ready", || {
             let reply = self.client.send(method, target, headers, "").ok();
             reply.filter(|reply| reply.status == 200)
         });

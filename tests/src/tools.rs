@@ -9,7 +9,9 @@ use std::process::{Child, Command, Output, Stdio};
 
 pub use test_support::ports::{free_address, reserve};
 
+use crate::environment::{setup_cache, user_cache};
 use crate::node::kill_and_reap;
+use crate::{environment, logs, process};
 
 /// Two environments for [`python`]: one with the oldest supported DuckDB, and one with the current version.
 pub const DUCKDB_ENVIRONMENTS: [&str; 2] = ["duckdb-oldest", "duckdb"];
@@ -45,7 +47,7 @@ fn combined_output(output: &Output) -> String {
 pub fn compile_library(source: &Path, directory: &Path) -> PathBuf {
     let name = source.file_name().expect("the name of a C file");
     let library = directory.join(name).with_extension("so");
-    let mut compiler = Command::new("cc");
+    let mut compiler = environment::build_command("cc");
     compiler.args(["-shared", "-fPIC", "-o"]).arg(&library);
     run(compiler.arg(source).arg("-ldl"));
     library
@@ -73,7 +75,7 @@ pub fn find_program(name: &str, package: &str) -> PathBuf {
 /// The path of libfaketime, which fakes the wall clock of a process when preloaded.
 #[must_use]
 pub fn faketime() -> PathBuf {
-    let mut shell = Command::new("bash");
+    let mut shell = environment::build_command("bash");
     shell.args(["-c", r#". "$0" && find_faketime || true"#]);
     let found = run(shell.arg(crate::tests_path("../scripts/lib/packages.sh")));
     assert!(!found.is_empty(), "no libfaketime (scripts/setup tests)");
@@ -97,26 +99,41 @@ pub fn clickhouse_library() -> PathBuf {
         .1
 }
 
-/// A process that is killed on drop.
+/// A process that is killed on drop. A test that fails then prints the end of its log.
 #[derive(Debug)]
-pub struct ChildGuard(Child);
+pub struct ChildGuard {
+    child: Child,
+    log: PathBuf,
+}
+
+impl ChildGuard {
+    /// Runs `work` while all threads of the process are suspended.
+    pub fn frozen<T>(&self, work: impl FnOnce() -> T) -> T {
+        let _frozen = process::Frozen::new(self.child.id());
+        work()
+    }
+}
 
 impl Drop for ChildGuard {
     fn drop(&mut self) {
-        kill_and_reap(&mut self.0);
+        kill_and_reap(&mut self.child);
+        logs::print_on_failure(&self.log);
     }
 }
 
 /// Starts a program and sends its output to `log`. The program is killed when the returned guard is dropped.
 #[must_use]
 pub fn start(command: &mut Command, log: &Path) -> ChildGuard {
-    let log = File::create(log).expect("a log file");
+    let file = File::create(log).expect("a log file");
     command
         .stdin(Stdio::null())
-        .stdout(log.try_clone().expect("the log file again"))
-        .stderr(log);
+        .stdout(file.try_clone().expect("the log file again"))
+        .stderr(file);
     let child = command.spawn();
-    ChildGuard(child.unwrap_or_else(|error| panic!("{command:?}: {error}")))
+    ChildGuard {
+        child: child.unwrap_or_else(|error| panic!("{command:?}: {error}")),
+        log: log.to_owned(),
+    }
 }
 
 /// Builds a Go program from one file, using Debian's Go packages. The result is cached.
@@ -126,7 +143,7 @@ pub fn build_go(source: &str) -> PathBuf {
     let go = find_program("go", "golang-go");
     let text = fs::read_to_string(source).expect("the Go source");
     let install_dir = cached_install("go", &[&text], |directory| {
-        run(Command::new(go)
+        run(environment::build_command(go)
             .env("GO111MODULE", "off")
             .env("GOPATH", GOPATH)
             .env("GOFLAGS", "")
@@ -155,7 +172,7 @@ pub fn s3s_fs() -> PathBuf {
 #[must_use]
 pub fn download_debs(packages: &[&str]) -> PathBuf {
     cached_install("deb", packages, |directory| {
-        let mut apt = Command::new("apt-get");
+        let mut apt = environment::build_command("apt-get");
         run(apt.arg("download").args(packages).current_dir(directory));
     })
 }
@@ -174,7 +191,7 @@ pub fn npm_packages() -> PathBuf {
 
 /// `scripts/setup` has usually created the environment. Otherwise the first test that needs it does.
 fn environment_directory(name: &str) -> PathBuf {
-    let mut script = Command::new(crate::tests_path("../scripts/environment"));
+    let mut script = environment::build_command(crate::tests_path("../scripts/environment"));
     let output = run_to_success(script.arg(name));
     PathBuf::from(String::from_utf8_lossy(&output.stdout).trim_end())
 }
@@ -184,7 +201,7 @@ fn environment_directory(name: &str) -> PathBuf {
 fn cached_install(kind: &str, packages: &[&str], install: impl FnOnce(&Path)) -> PathBuf {
     let mut hasher = DefaultHasher::new();
     packages.hash(&mut hasher);
-    let cache = cache_directory();
+    let cache = user_cache().join("tools");
     let directory = cache.join(format!("{kind}-{:016x}", hasher.finish()));
     fs::create_dir_all(&cache).unwrap_or_else(|error| panic!("{}: {error}", cache.display()));
     let lock = File::create(directory.with_extension("lock")).expect("a lock file");
@@ -200,23 +217,4 @@ fn cached_install(kind: &str, packages: &[&str], install: impl FnOnce(&Path)) ->
         fs::write(stamp, packages.join("\n")).expect("a marker file");
     }
     directory
-}
-
-/// Where `scripts/setup` keeps what it fetches and builds.
-fn setup_cache() -> PathBuf {
-    let cache = std::env::var_os("HYPERBYTEDB_CACHE");
-    cache.map_or_else(|| cache_directory().with_file_name(""), PathBuf::from)
-}
-
-/// `$XDG_CACHE_HOME/hyperbytedb/tools`, outside the source tree.
-fn cache_directory() -> PathBuf {
-    let base = std::env::var_os("XDG_CACHE_HOME").map_or_else(
-        || {
-            std::env::var_os("HOME").map_or_else(std::env::temp_dir, |home| {
-                PathBuf::from(home).join(".cache")
-            })
-        },
-        PathBuf::from,
-    );
-    base.join("hyperbytedb/tools")
 }

@@ -3,12 +3,9 @@
 //! Each trouble gets an installation of its own, and one more installation stays healthy. One Prometheus watches them
 //! all, under the same instance names.
 
-use std::time::Duration;
-
 use crate::prometheus::Targets;
 use crate::{Prometheus, wait};
 
-const TIMEOUT: Duration = Duration::from_secs(120);
 /// The namespace of the installation that stays healthy.
 const TWIN: &str = "twin";
 
@@ -96,7 +93,7 @@ fn work_until<I: Installation>(
     installations: &mut [I],
     mut queries: Vec<String>,
 ) {
-    let outcome = wait::within(TIMEOUT, || {
+    let outcome = wait::within(wait::DEADLINE, || {
         installations.iter_mut().for_each(I::work);
         prometheus.wait_for_new_scrapes();
 

@@ -68,6 +68,9 @@ pub struct Start {
     /// The TZif file of each time zone, by its name. They replace the rules that are built into chDB.
     #[prost(btree_map = "string, bytes", tag = "8")]
     pub zone_rules: BTreeMap<String, Bytes>,
+    /// Leaves the engine at the node's CPU priority. Tests set this, because they keep all processors busy.
+    #[prost(bool, tag = "9")]
+    pub keep_priority: bool,
 }
 
 /// Applies `changes`, then runs one statement.

@@ -56,7 +56,9 @@ pub fn limit_resources(start: &Start) -> io::Result<()> {
     if let Err(error) = fs::write("/proc/self/oom_score_adj", "1000") {
         eprintln!("cannot set oom_score_adj: {error}");
     }
-    if let Err(error) = process::nice(NICENESS) {
+    if !start.keep_priority
+        && let Err(error) = process::nice(NICENESS)
+    {
         eprintln!("cannot lower the priority: {error}");
     }
     let memory = start.memory_bytes_max;

@@ -6,7 +6,6 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::thread;
-use std::time::Duration;
 
 use sql_protocol::{
     CatalogChanges, Done, EngineError, EngineMessage, Event, NodeMessage, OpenScan,
@@ -28,6 +27,7 @@ pub fn start_message() -> Start {
         threads: 2,
         skip_statement_checks: false,
         ignore_costs: true,
+        keep_priority: true,
         zone_rules: BTreeMap::new(),
     }
 }
@@ -110,7 +110,7 @@ impl Node {
     pub fn spawn(mut command: Command, directory: TempDir, start: Start) -> (Self, Done) {
         let (socket, engine_socket) = UnixStream::pair().unwrap();
         socket
-            .set_read_timeout(Some(Duration::from_secs(120)))
+            .set_read_timeout(Some(test_support::wait::DEADLINE))
             .unwrap();
         command
             .current_dir(&directory)

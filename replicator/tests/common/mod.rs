@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use process_tests::tools::free_address;
+use process_tests::wait;
 use proto::config::{Cluster, HintedHandoff};
 use replicator::app::{App, Environment};
 use replicator::config::Config;
@@ -23,18 +24,6 @@ use replicator::sockets::{Sockets, TcpSockets};
 
 pub use database::DatabaseModel;
 pub use server::ModelServer;
-
-/// Polls until a condition holds.
-pub async fn wait_until(description: &str, mut condition: impl FnMut() -> bool) {
-    let started_at = Instant::now();
-    while !condition() {
-        assert!(
-            started_at.elapsed() < Duration::from_secs(40),
-            "timed out waiting until: {description}"
-        );
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-}
 
 /// A node: a database and its replicator. Either of them may be down.
 pub struct TestNode {
@@ -153,20 +142,18 @@ impl TestCluster {
     pub async fn lose_replicator_disk(&self, index: usize) {
         let directory = self.home(index).join("replicator");
         // The killed replicator may still be shutting down.
-        wait_until("the disk is gone", || {
+        wait::until_true("the disk is gone", || {
             std::fs::remove_dir_all(&directory).is_ok()
-        })
-        .await;
+        });
     }
 
     /// Waits until there is a leader and all running nodes know the cluster id. Returns the leader's index.
-    pub async fn wait_for_leader(&self) -> usize {
+    pub fn wait_for_leader(&self) -> usize {
         let running = || self.nodes.iter().filter(|node| node.replicator.is_some());
-        wait_until("a leader, and the cluster's id everywhere", || {
+        wait::until_true("a leader, and the cluster's id everywhere", || {
             running().any(TestNode::is_leader)
                 && running().all(|node| !node.app().node.cluster_id().is_empty())
-        })
-        .await;
+        });
         self.nodes.iter().position(TestNode::is_leader).unwrap()
     }
 

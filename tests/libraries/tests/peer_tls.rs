@@ -3,7 +3,6 @@
 #![allow(clippy::unwrap_used)]
 
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 
 use proto::config::UrlScheme;
@@ -14,6 +13,8 @@ use replicator::sockets::TcpSockets;
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
+use test_support::environment;
+
 /// Creates a self-signed certificate. `openssl req -x509` also makes it a CA certificate.
 fn create_certificate(directory: &Path, name: &str, subject: &str) -> (String, String) {
     let path = |extension: &str| {
@@ -23,7 +24,7 @@ fn create_certificate(directory: &Path, name: &str, subject: &str) -> (String, S
             .to_string()
     };
     let (certificate, key) = (path("crt"), path("key"));
-    let output = Command::new("openssl")
+    let output = environment::command("openssl")
         .args([
             "req",
             "-x509",

@@ -6,7 +6,7 @@ use std::process::{Child, Command};
 
 use serde_json::Value;
 
-use super::{RECOVERY_TIMEOUT, STATE_DIRS, wipe};
+use super::{STATE_DIRS, wipe};
 use crate::node::{kill_and_reap, signal};
 use crate::{Client, Node, Reply, Sandbox, binary, tools, wait};
 
@@ -157,9 +157,7 @@ impl ClusterNode {
     }
 
     pub fn wait_for_state(&self, state: &str) {
-        wait::until(state, RECOVERY_TIMEOUT, || {
-            (self.member_state() == state).then_some(())
-        });
+        wait::until(state, || (self.member_state() == state).then_some(()));
     }
 
     fn get(&self, target: &str) -> Option<Reply> {

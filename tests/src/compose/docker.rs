@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::{SECRETS, ServiceRunner, compose_file, compose_script, profile_flags};
-use crate::{Checkout, privileges, tools};
+use crate::{Checkout, environment, privileges, tools};
 
 /// A Docker engine with the project's containers, removed on drop.
 #[derive(Debug)]
@@ -16,7 +16,7 @@ pub struct DockerRunner {
 }
 
 fn docker_script(arguments: &[&str]) -> Command {
-    let mut command = Command::new(crate::tests_path("../scripts/docker"));
+    let mut command = environment::build_command(crate::tests_path("../scripts/docker"));
     command.args(arguments);
     command
 }

@@ -13,7 +13,7 @@ use super::image::{self, ImageConfig};
 use super::{ServiceRunner, resolve_services};
 use crate::network::Network;
 use crate::node::kill_and_reap;
-use crate::{Checkout, tools};
+use crate::{Checkout, environment, tools};
 
 /// The user id of the processes, the same as in our images.
 const USER_ID: u32 = 1500;
@@ -187,7 +187,7 @@ impl ProcessRunner {
             .open(log)
             .expect("a log");
         let launcher = self.network.launcher(self.host(service));
-        let mut command = Command::new(&launcher[0]);
+        let mut command = environment::command(&launcher[0]);
         command
             .args(&launcher[1..])
             .args(["sh", "-euc", ENTER_SCRIPT, "sh"])
@@ -219,7 +219,7 @@ impl ProcessRunner {
         let Some(mut child) = self.running.remove(service) else {
             return true;
         };
-        tools::run(Command::new("kill").arg(child.id().to_string()));
+        tools::run(environment::command("kill").arg(child.id().to_string()));
         child.wait().is_ok_and(|status| status.success())
     }
 }
@@ -281,7 +281,7 @@ impl ServiceRunner for ProcessRunner {
     fn exec(&self, service: &str, arguments: &[&str]) -> Command {
         let pid = self.running[service].id().to_string();
         let user = USER_ID.to_string();
-        let mut command = Command::new("nsenter");
+        let mut command = environment::command("nsenter");
         command
             .args(["--target", &pid, "--mount", "--net", "--root"])
             .args(["--setgid", &user, "--setuid", &user])
@@ -291,7 +291,7 @@ impl ServiceRunner for ProcessRunner {
     }
 
     fn curl(&self) -> Command {
-        let mut command = Command::new("curl");
+        let mut command = environment::command("curl");
         for (host, name) in self.names.iter().enumerate() {
             for port in string_list(&self.services[name]["ports"]) {
                 let port = port.trim_end_matches("/tcp");

@@ -1,7 +1,9 @@
-//! Random numbers, seeds, settings, ports and Bolt files for the tests of all crates. This crate is separate from the
-//! process-test harness, so that a change to the harness does not recompile the unit tests.
+//! Random numbers, seeds, settings, ports, waits, commands and Bolt files for the tests of all crates. This crate is
+//! separate from the process-test harness, so that a change to the harness does not recompile the unit tests.
 
 pub mod bolt;
+pub mod environment;
 pub mod ports;
 pub mod random;
 pub mod setting;
+pub mod wait;

@@ -5,14 +5,13 @@ mod diagnoses;
 
 use std::io::Write;
 use std::net::{TcpStream, UdpSocket};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use process_tests::client::url_encode;
 use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Sandbox, advice, tools, wait};
 use serde_json::{Value, json};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const ADMIN: (&str, &str) = ("Authorization", "Token root:pw");
 
 fn now_seconds() -> u64 {
@@ -347,9 +346,7 @@ fn senders_of_random_types_in_one_batch_are_refused_just_the_points_that_http_re
         }
 
         for (address, lines, refused_count) in expected {
-            let entry = wait::until(&address, TIMEOUT, || {
-                entries(client, "address", &address).pop()
-            });
+            let entry = wait::until(&address, || entries(client, "address", &address).pop());
             let problem = (refused_count > 0).then_some("type_conflict");
             assert_eq!(
                 json!([
@@ -400,7 +397,7 @@ fn limit_that_rejects_a_point_of_a_shared_batch_is_the_problem_of_its_sender_alo
     }
 
     for (index, (line, problem)) in senders.into_iter().enumerate() {
-        let entry = wait::until(line, TIMEOUT, || {
+        let entry = wait::until(line, || {
             entries(client, "address", &address_of(index)).pop()
         });
         let refused_count = usize::from(problem.is_some());
@@ -457,9 +454,7 @@ fn senders_that_share_a_batch_of_a_listener_get_only_their_own_problems() {
             .unwrap();
     }
     for (address, _, expected) in senders {
-        let entry = wait::until(address, TIMEOUT, || {
-            entries(client, "address", address).pop()
-        });
+        let entry = wait::until(address, || entries(client, "address", address).pop());
         assert_eq!(
             json!([
                 entry["points"],
@@ -472,14 +467,14 @@ fn senders_that_share_a_batch_of_a_listener_get_only_their_own_problems() {
 
     let mut graphite = TcpStream::connect(node.listener_addresses("Graphite")[0]).unwrap();
     graphite.write_all(b"POST /write HTTP/1.1\r\n").unwrap();
-    let entry = wait::until("Graphite's sender", TIMEOUT, || {
+    let entry = wait::until("Graphite's sender", || {
         entries(client, "database", "graphite").pop()
     });
     assert_eq!(entry["problem"]["kind"], "wrong_port");
 
     let mut graphite = TcpStream::connect(node.listener_addresses("Graphite")[0]).unwrap();
     writeln!(graphite, "a.b 1 {}000", now_seconds()).unwrap();
-    wait::until("the advice is about the unit", TIMEOUT, || {
+    wait::until("the advice is about the unit", || {
         entries(client, "database", "graphite")
             .pop()
             .filter(|entry| entry["problem"]["advice"] == "Let the client send seconds.")

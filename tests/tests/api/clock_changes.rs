@@ -2,7 +2,7 @@
 //! a row's timestamp must be the start of the bucket that contains its points. Continuous queries and their
 //! backfills must write the same rows.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use process_tests::clock::FakeClock;
 use process_tests::random::{SeededRng, seed_or};
@@ -170,7 +170,6 @@ fn time_buckets_are_correct_across_dst_changes() {
 
 const MINUTE_NS: i64 = HOUR_NS / 60;
 const DAY_NS: i64 = 24 * HOUR_NS;
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Time zones whose clocks changed in 2018 in different ways: by an hour during the night, at midnight, or by half an
 /// hour. UTC has no change.
@@ -294,7 +293,7 @@ fn backfill_agrees_with_select_for_any_interval_offset_and_zone() {
         rollups
             .iter()
             .for_each(|rollup| rollup.create(client, "BACKFILL"));
-        wait::until("all backfills have finished", TIMEOUT, || {
+        wait::until("all backfills have finished", || {
             let is_finished = |query: &Value| query["backfill"]["state"] == "finished";
             list_continuous_queries(client)
                 .iter()
@@ -330,7 +329,7 @@ fn scheduled_runs_agree_with_select_for_any_interval_offset_and_zone() {
     for day in [6, 7, 10, 11, 17, 18, 27, 28, 60] {
         let time = start + day * DAY_NS + rng.between(0, 8 * 60) as i64 * MINUTE_NS;
         set_clock(time);
-        wait::until("no run is due", TIMEOUT, || {
+        wait::until("no run is due", || {
             let is_ahead = |query: &Value| {
                 query["next_run"].as_str().map(parse_seconds) > Some(time / 1_000_000_000)
             };

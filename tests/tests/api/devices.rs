@@ -3,7 +3,6 @@
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
-use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -13,7 +12,6 @@ use serde_json::json;
 
 use crate::remote_write::{sample, v1_body};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
 const ADMIN: &str = "u=admin&p=secret";
 /// The number of different requests that [`write_request`] makes.
 const WRITE_KINDS: u64 = 9;
@@ -80,7 +78,7 @@ fn stored_points(node: &Node, credentials: &str) -> u64 {
 }
 
 fn wait_for_points(node: &Node, credentials: &str, count: u64) {
-    wait::within(TIMEOUT, || {
+    wait::within(wait::DEADLINE, || {
         (stored_points(node, credentials) == count).then_some(())
     });
     assert_eq!(stored_points(node, credentials), count);

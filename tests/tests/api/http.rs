@@ -385,7 +385,7 @@ fn full_memtable_applies_backpressure_without_loss() {
     assert_eq!(count(), json!(accepted * 1000));
 
     fs::remove_file(&obstacle).unwrap();
-    process_tests::wait::until("writes resume", std::time::Duration::from_secs(30), || {
+    process_tests::wait::until("writes resume", || {
         let reply = client.try_write("db", &batch(accepted)).unwrap();
         (reply.status == 204).then_some(())
     });

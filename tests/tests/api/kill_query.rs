@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use process_tests::{Client, Sandbox, wait};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// Well below `server.idle_timeout_secs`, after which the node gives up a stalled client anyway.
+const KILL_DEADLINE: Duration = Duration::from_secs(30);
 /// More rows than the buffers between node and client can hold.
 const ROWS: usize = 600_000;
 
@@ -40,7 +41,7 @@ fn query_with_stalled_client_can_be_killed() {
     stalled
         .write_all(request.as_bytes())
         .expect("the request is sent");
-    let id = wait::until("the query runs", TIMEOUT, || {
+    let id = wait::until("the query runs", || {
         running_query_ids(client, "SELECT * FROM m")
             .first()
             .copied()
@@ -48,7 +49,7 @@ fn query_with_stalled_client_can_be_killed() {
     // The query is blocked on its client, which does not read, so it would run until it is killed.
     assert_eq!(running_query_ids(client, "SELECT * FROM m"), [id]);
     let _response = client.query("", &format!("KILL QUERY {id}"));
-    wait::until("the query has ended", TIMEOUT, || {
+    wait::until_within("the query has ended", KILL_DEADLINE, || {
         running_query_ids(client, "SELECT * FROM m")
             .is_empty()
             .then_some(())

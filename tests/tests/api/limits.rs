@@ -111,7 +111,7 @@ fn string_fields_have_maximum_length() {
 /// is larger than the buffers between node and client.
 #[test]
 fn query_timeout_excludes_client_read_time() {
-    let sandbox = Sandbox::new().with("server", "query_timeout_secs", "2");
+    let mut sandbox = Sandbox::new();
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
@@ -121,6 +121,8 @@ fn query_timeout_excludes_client_read_time() {
         let lines: String = rows.map(|n| format!("m s=\"{text}\" {n}\n")).collect();
         client.write("db", &lines);
     }
+    let node = sandbox.restart_with(node, "server", "query_timeout_secs", "2");
+
     let mut export = std::net::TcpStream::connect(node.address()).unwrap();
     let target = format!("/query?db=db&q={}", url_encode("SELECT s FROM m"));
     let request = format!("GET {target} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
@@ -142,6 +144,7 @@ fn query_timeout_excludes_client_read_time() {
                 ping_connection.request("GET", "/ping", "").unwrap().status,
                 204
             );
+            std::thread::sleep(Duration::from_millis(20));
         }
     }
     assert!(start.elapsed() > Duration::from_secs(4));
@@ -173,9 +176,7 @@ fn slow_reader_does_not_block_other_queries() {
         let rows = client.rows("", "SHOW QUERIES");
         rows.iter().any(|row| row[1] == json!("SELECT s FROM m"))
     };
-    wait::until("the export", Duration::from_secs(30), || {
-        is_running().then_some(())
-    });
+    wait::until("the export", || is_running().then_some(()));
     for _ in 0..10 {
         assert_eq!(
             client.rows("db", "SELECT count(s) FROM m")[0][1],

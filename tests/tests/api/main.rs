@@ -20,6 +20,7 @@ mod extreme_input;
 mod failure_codes;
 mod field_types;
 mod flux;
+mod harness;
 mod http;
 mod http_settings;
 mod influxdb_bugs;

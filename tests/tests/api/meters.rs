@@ -7,12 +7,10 @@ mod types;
 mod untidy;
 
 use std::thread;
-use std::time::Duration;
 
 use process_tests::{Client, S3Service, Sandbox, advice, wait};
 use serde_json::{Value, json};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const HOUR_NS: i64 = 3_600_000_000_000;
 const DAY_NS: i64 = 24 * HOUR_NS;
 /// 2024-01-01, on which a shard group begins.
@@ -145,7 +143,7 @@ fn statement_that_only_spreads_earlier_points_over_buckets_can_be_killed() {
 
     let error = thread::scope(|scope| {
         let query = scope.spawn(|| client.query_error("db", &statement));
-        let id = wait::until("the query runs", TIMEOUT, || {
+        let id = wait::until("the query runs", || {
             let queries = client.rows("", "SHOW QUERIES");
             let running = queries
                 .iter()
@@ -174,7 +172,7 @@ fn earlier_points_and_rows_are_read_from_evicted_files() {
         &[("m kwh=100,watts=10", -1000), ("m kwh=104,watts=30", 6)],
     );
     node.client().flush();
-    wait::until("both files are evicted", TIMEOUT, || {
+    wait::until("both files are evicted", || {
         let is_evicted = sandbox.data_files(".parquet.away").len() == 2;
         (is_evicted && sandbox.data_files(".parquet").is_empty()).then_some(())
     });

@@ -2,7 +2,6 @@
 //! memtable.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use process_tests::random::{SeededRng, seed};
 use process_tests::{Client, Sandbox, wait};
@@ -90,7 +89,7 @@ fn first_last_and_count_are_correct_when_files_and_memtable_overlap() {
         client.write("db", &lines);
         // The last batch usually stays in memory.
         if number + 1 < BATCH_COUNT {
-            wait::until("the flush", Duration::from_secs(30), || {
+            wait::until("the flush", || {
                 let text = client.get("/metrics").text();
                 text.contains("\nhyperbytedb_memtable_bytes 0\n")
                     .then_some(())

@@ -346,7 +346,7 @@ fn stalled_body_of_rejected_request_closes_connection() {
     let head = "POST /write?db=nodb HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\nm v";
     connection.send(head.as_bytes()).unwrap();
     assert_eq!(connection.read_reply().unwrap().status, 404);
-    wait::until("the end of the connection", Duration::from_secs(30), || {
+    wait::until_within("the end of the connection", Duration::from_secs(30), || {
         connection.read_to_end().ok()
     });
     node.stop();

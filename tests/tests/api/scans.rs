@@ -1,7 +1,5 @@
 //! Scans must return the same results from memory and from files, stay within their memory, and notice a missing file.
 
-use std::time::Duration;
-
 use process_tests::compare::{json_equal, nearly_equal};
 use process_tests::random::{SeededRng, seed};
 use process_tests::{Node, Sandbox, wait};
@@ -14,7 +12,7 @@ const START_NS: i64 = 1_704_067_200_000_000_000;
 /// Waits until all points are in exactly `files` files.
 fn wait_for_flush(node: &Node, files: usize) {
     let expected_metric = format!("\nhyperbytedb_parquet_files {files}\n");
-    wait::until("the flush", Duration::from_secs(30), || {
+    wait::until("the flush", || {
         let metrics = node.client().get("/metrics");
         let text = metrics.text();
         (text.contains(&expected_metric) && text.contains("\nhyperbytedb_memtable_bytes 0\n"))

@@ -196,7 +196,8 @@ fn slow_read_lets_a_delete_free_the_files_outside_its_range() {
         let answer = node.read_around(target, script, || {
             node.change("DELETE FROM m WHERE time > 100");
             node.node.client().flush();
-            wait::until("the file is removed", Duration::from_secs(15), || {
+            // The node would give up the stalled reader in the end, and remove the file then.
+            wait::until_within("the file is removed", Duration::from_secs(15), || {
                 (!later_file.exists()).then_some(())
             });
         });

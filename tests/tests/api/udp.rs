@@ -1,12 +1,9 @@
 //! Points in UDP datagrams.
 
 use std::net::UdpSocket;
-use std::time::Duration;
 
 use process_tests::{Client, Sandbox, wait};
 use serde_json::{Value, json};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn udp_sandbox() -> Sandbox {
     Sandbox::new()
@@ -48,16 +45,16 @@ fn datagrams_are_stored_in_auto_created_database() {
         let lines = format!("m,host=a v={n} {n}\nm,host=b v={n},text=\"x\" {n}\n");
         socket.send(lines.as_bytes()).unwrap();
         // The system drops datagrams while the socket's buffer is full.
-        wait::until("the datagram", TIMEOUT, || {
+        wait::until("the datagram", || {
             (counter(client, "pointsRx") == 2 * (n + 1)).then_some(())
         });
     }
-    let result = wait::until("the points", TIMEOUT, || {
+    let result = wait::until("the points", || {
         let result = rows(client, "udp", "SELECT count(v), count(text), sum(v) FROM m");
         (result.first()?[1] == json!(400)).then_some(result)
     });
     assert_eq!(result, [json!([0, 400, 200, 39_800])]);
-    wait::until("the counters", TIMEOUT, || {
+    wait::until("the counters", || {
         (counter(client, "pointsTx") == 400).then_some(())
     });
     assert!(counter(client, "batchesTx") <= 200);
@@ -76,7 +73,7 @@ fn points_without_timestamp_stay_distinct() {
     for n in 0..5 {
         socket.send(format!("m v={n}").as_bytes()).unwrap();
     }
-    wait::until("five points", TIMEOUT, || {
+    wait::until("five points", || {
         (rows(node.client(), "udp", "SELECT v FROM m").len() == 5).then_some(())
     });
 }
@@ -101,16 +98,16 @@ fn bad_datagrams_are_counted_and_skipped() {
     }
     // The valid lines of a datagram are stored.
     socket.send(b"m v=\nm v=3 3").unwrap();
-    wait::until("the good point", TIMEOUT, || {
+    wait::until("the good point", || {
         (rows(client, "udp", "SELECT v FROM m").len() == 2).then_some(())
     });
     assert_eq!(counter(client, "pointsParseFail"), 4);
     // A field type conflict, and a tag named time.
-    wait::until("two dropped points", TIMEOUT, || {
+    wait::until("two dropped points", || {
         (counter(client, "pointsDropped") == 2).then_some(())
     });
     client.run("DROP DATABASE udp");
-    wait::until("a new database", TIMEOUT, || {
+    wait::until("a new database", || {
         socket.send(b"m v=4 4").unwrap();
         (rows(client, "udp", "SELECT v FROM m") == [json!([4, 4])]).then_some(())
     });
@@ -127,7 +124,7 @@ fn precision_and_policy_come_from_config() {
     client
         .run("CREATE DATABASE db; CREATE RETENTION POLICY week ON db DURATION 5200w REPLICATION 1");
     socket.send(b"m v=1 1700000000").unwrap();
-    let result = wait::until("the point", TIMEOUT, || {
+    let result = wait::until("the point", || {
         Some(rows(client, "db", "SELECT v FROM week.m")).filter(|rows| !rows.is_empty())
     });
     assert_eq!(result, [json!([1_700_000_000_000_000_000_i64, 1])]);
@@ -175,7 +172,7 @@ fn datagrams_and_requests_to_the_old_name_of_a_database_cause_one_warning_for_ea
     }
     connect_udp(&sandbox).send(b"m v=2").unwrap();
 
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         let log = sandbox.log();
         let warnings: Vec<&str> = log
             .lines()

@@ -6,9 +6,8 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use process_tests::{Sandbox, node, privileges};
+use process_tests::{Sandbox, environment, node, privileges};
 use serde_json::json;
 
 /// The ids of `nobody` and `nogroup`.
@@ -27,8 +26,8 @@ fn sandbox_with_socket() -> (Sandbox, PathBuf) {
 
 /// Returns true if `nobody` gets a response as a member of this group alone.
 fn can_ping(socket: &Path, group_id: u32) -> bool {
-    let mut curl = Command::new("curl");
-    curl.args(["--disable", "--fail", "--noproxy", "*", "--unix-socket"]);
+    let mut curl = environment::command("curl");
+    curl.args(["--disable", "--fail", "--unix-socket"]);
     curl.arg(socket).arg("http://localhost/ping");
     let output = curl.uid(NOBODY).gid(group_id).output();
     output.unwrap().status.success()

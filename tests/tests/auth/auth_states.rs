@@ -2,7 +2,7 @@
 //! nodes may let an unauthenticated client create a first admin.
 
 use process_tests::client::url_encode;
-use process_tests::cluster::{RECOVERY_TIMEOUT, STATE_DIRS, wipe};
+use process_tests::cluster::{STATE_DIRS, wipe};
 use process_tests::{Client, Cluster, Reply, wait};
 
 const ADMIN_TOKEN: &str = "Token root:pw";
@@ -72,7 +72,7 @@ fn check_privileges(client: &Client, state: &str) {
             .zip(statuses)
         {
             // A write is denied only once a leader has confirmed the node's schema.
-            let response = wait::until(target, RECOVERY_TIMEOUT, || {
+            let response = wait::until(target, || {
                 Some(send(client, (method, target, body), token))
                     .filter(|reply| reply.status != 503 || expected != 403)
             });
@@ -87,7 +87,7 @@ fn check_privileges(client: &Client, state: &str) {
 
 /// A cluster with an admin and two other users.
 fn cluster_with_users() -> Cluster {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("auth", "enabled", "true");
     cluster.set("metrics", "require_auth", "true");
     cluster.set("cluster", "secret", "\"what-all-three-share\"");
@@ -99,7 +99,7 @@ fn cluster_with_users() -> Cluster {
     );
     cluster.nodes[1].start();
     cluster.nodes[2].start();
-    wait::until("the first admin is created", RECOVERY_TIMEOUT, || {
+    wait::until("the first admin is created", || {
         let create = "CREATE USER root WITH PASSWORD 'pw' WITH ALL PRIVILEGES";
         (run_as(cluster.client(1), "", create).status == 200).then_some(())
     });
@@ -113,7 +113,7 @@ fn cluster_with_users() -> Cluster {
             200
         );
     }
-    wait::until("all nodes have the users", RECOVERY_TIMEOUT, || {
+    wait::until("all nodes have the users", || {
         let grants =
             |index| run_as(cluster.client(index), ADMIN_TOKEN, "SHOW GRANTS FOR writer").text();
         (0..3)
@@ -146,17 +146,15 @@ fn wiped_node_rejects_new_first_admin() {
         503
     );
     cluster.nodes[2].start_replicator();
-    wait::until(
-        "it knows the users of the cluster",
-        RECOVERY_TIMEOUT,
-        || (unauthenticated_status(cluster.client(2), "joining") == 401).then_some(()),
-    );
-    wait::until("the admin can authenticate", RECOVERY_TIMEOUT, || {
+    wait::until("it knows the users of the cluster", || {
+        (unauthenticated_status(cluster.client(2), "joining") == 401).then_some(())
+    });
+    wait::until("the admin can authenticate", || {
         let response = run_as(cluster.client(2), ADMIN_TOKEN, "SHOW USERS");
         (response.status == 200).then_some(())
     });
     assert_no_rogue_admin(&cluster);
-    wait::until("it has the data of the others", RECOVERY_TIMEOUT, || {
+    wait::until("it has the data of the others", || {
         let response = run_as(cluster.client(2), ADMIN_TOKEN, "SHOW SERIES ON d");
         (response.status == 200).then_some(())
     });
@@ -181,7 +179,7 @@ fn removed_or_restored_node_rejects_new_first_admin() {
         "/cluster/membership/remove-node",
         removal_body.as_str(),
     );
-    wait::until("the node is removed", RECOVERY_TIMEOUT, || {
+    wait::until("the node is removed", || {
         let response = send(cluster.client(0), remove, ADMIN_TOKEN);
         (response.status == 200).then_some(())
     });

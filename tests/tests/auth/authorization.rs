@@ -1,7 +1,5 @@
 //! Authentication and authorization of the real binary, for each route and user.
 
-use std::time::Duration;
-
 use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND, HttpsClient};
 use process_tests::node::quote_path;
 use process_tests::{Client, Sandbox, wait};
@@ -542,20 +540,15 @@ fn continuous_query_runs_with_owner_privileges() {
     run_as_admin(client, "GRANT READ ON db TO reader");
     create("both", "allowed");
     // Keep writing points at the current time until the query has processed a one-second interval that contains some.
-    wait::until(
-        "the authorized query has run",
-        Duration::from_secs(30),
-        || {
-            let headers = [("Authorization", token_for("both"))];
-            let headers: Vec<(&str, &str)> =
-                headers.iter().map(|(k, v)| (*k, v.as_str())).collect();
-            let reply = client.send("POST", "/write?db=db", &headers, "m v=1");
-            assert_eq!(reply.expect("a response").status, 204);
-            let measurements = run_as(client, &token_for("both"), "db", "SHOW MEASUREMENTS").text();
-            measurements.contains("allowed").then_some(())
-        },
-    );
-    wait::until("the failure is logged", Duration::from_secs(30), || {
+    wait::until("the authorized query has run", || {
+        let headers = [("Authorization", token_for("both"))];
+        let headers: Vec<(&str, &str)> = headers.iter().map(|(k, v)| (*k, v.as_str())).collect();
+        let reply = client.send("POST", "/write?db=db", &headers, "m v=1");
+        assert_eq!(reply.expect("a response").status, 204);
+        let measurements = run_as(client, &token_for("both"), "db", "SHOW MEASUREMENTS").text();
+        measurements.contains("allowed").then_some(())
+    });
+    wait::until("the failure is logged", || {
         let log = sandbox.log();
         let failure = log
             .lines()

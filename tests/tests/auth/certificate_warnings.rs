@@ -2,14 +2,12 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::time::Duration;
 
 use process_tests::clock::FakeClock;
 use process_tests::https::{CertificateAuthority, CertifiedKey, FASTEST_KEY_KIND, HttpsClient};
 use process_tests::node::quote_path;
 use process_tests::{Sandbox, wait};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const HOUR_SECONDS: i64 = 3600;
 
 /// Gives the node a certificate that is valid for the next 48 hours.
@@ -37,7 +35,7 @@ fn expiry_is_logged_at_the_start_and_daily_and_shown_by_a_health_check_that_pass
         (74, "server.pem expired on", 2),
     ] {
         clock.set(hours * HOUR_SECONDS);
-        wait::eventually(TIMEOUT, || {
+        wait::eventually(|| {
             assert_eq!(sandbox.log().matches(warning).count(), logged_count);
             let health = client.send("GET", "/health", &[], "").unwrap();
             assert_eq!(health.status, 200);
@@ -46,7 +44,7 @@ fn expiry_is_logged_at_the_start_and_daily_and_shown_by_a_health_check_that_pass
     }
 
     clock.set(0);
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         let health = client.send("GET", "/health", &[], "").unwrap();
         assert!(!health.body.contains("server.pem"), "{}", health.body);
     });
@@ -61,7 +59,7 @@ fn renewal_that_leaves_a_dangling_link_is_logged_and_the_old_certificate_stays()
     let link = sandbox.path().join("link");
     symlink("mistyped.pem", &link).unwrap();
     fs::rename(link, &pair.certificate).unwrap();
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         let log = sandbox.log();
         let error = log
             .lines()

@@ -3,7 +3,7 @@
 use std::fs;
 
 use process_tests::client::url_encode;
-use process_tests::cluster::{RECOVERY_TIMEOUT, STATE_DIRS, wipe};
+use process_tests::cluster::{STATE_DIRS, wipe};
 use process_tests::{Client, Cluster, Reply, Sandbox, wait};
 use serde_json::{Value, json};
 
@@ -125,7 +125,7 @@ fn node_that_cannot_create_its_admin_starts_and_warns_until_it_has_one() {
 
 #[test]
 fn cluster_that_turns_authentication_on_gets_one_admin_before_any_stranger() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("cluster", "secret", "\"what-all-three-share\"");
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
@@ -138,7 +138,7 @@ fn cluster_that_turns_authentication_on_gets_one_admin_before_any_stranger() {
         node.start();
     }
     for node in &cluster.nodes {
-        wait::until("the stranger must log in", RECOVERY_TIMEOUT, || {
+        wait::until("the stranger must log in", || {
             let reply = node.client().try_query("", CREATE_ROGUE_ADMIN).unwrap();
             assert!([401, 503].contains(&reply.status), "{}", reply.text());
             (reply.status == 401).then_some(())
@@ -153,7 +153,7 @@ fn cluster_that_turns_authentication_on_gets_one_admin_before_any_stranger() {
     wiped.start();
 
     for node in &cluster.nodes {
-        wait::eventually(RECOVERY_TIMEOUT, || {
+        wait::eventually(|| {
             let users = rows_as(node.client(), "root:hunter2", "SHOW USERS");
             assert_eq!(users, json!([["root", true]]));
         });

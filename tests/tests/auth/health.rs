@@ -1,7 +1,5 @@
 //! What `/health` tells those who are not administrators.
 
-use std::time::Duration;
-
 use process_tests::{Client, Cluster, Sandbox, wait};
 
 #[test]
@@ -45,7 +43,7 @@ fn health_names_a_damaged_file_only_to_an_administrator() {
 
 #[test]
 fn health_of_a_secured_replicator_has_no_path() {
-    let mut cluster = Cluster::new(1);
+    let mut cluster = Cluster::new(1).with_elections();
     cluster.set("auth", "enabled", "true");
     cluster.set("cluster", "secret", "'made-up-secret'");
     let node = &mut cluster.nodes[0];
@@ -55,7 +53,7 @@ fn health_of_a_secured_replicator_has_no_path() {
 
     node.kill_database();
 
-    let text = wait::until("the replicator's report", Duration::from_secs(30), || {
+    let text = wait::until("the replicator's report", || {
         Some(replicator.get("/health").text()).filter(|text| text.contains("database"))
     });
     assert!(

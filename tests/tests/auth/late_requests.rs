@@ -4,7 +4,6 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 
 use process_tests::client::url_encode;
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Client, Cluster, Node, Reply, Sandbox, wait};
 
 const SWAP_DATABASES: &str =
@@ -225,7 +224,7 @@ fn continuous_query_of_dropped_user_must_be_dropped_before_it_is_recreated() {
 
 #[test]
 fn dropped_admin_is_rejected_by_node_that_was_down() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("auth", "enabled", "true");
     cluster.set("cluster", "secret", "\"what-all-three-share\"");
     for node in &mut cluster.nodes {
@@ -236,7 +235,7 @@ fn dropped_admin_is_rejected_by_node_that_was_down() {
         client.send("POST", &target, &[], "").unwrap()
     };
     let retry_until_ok = |client: &Client, user: &str, statement: &str| {
-        wait::until(statement, RECOVERY_TIMEOUT, || {
+        wait::until(statement, || {
             (send(client, user, statement).status == 200).then_some(())
         });
     };

@@ -38,7 +38,7 @@ impl ModeBits for fs::Metadata {
 
 #[test]
 fn files_are_private_and_old_permissions_are_tightened() {
-    let mut cluster = Cluster::start(1);
+    let mut cluster = Cluster::new(1).with_elections().start_all();
     let home = cluster.nodes[0].sandbox.path().to_path_buf();
     let subdirs = ["data", "wal", "meta", "replicator", "backups"];
     let exposed_paths = || {

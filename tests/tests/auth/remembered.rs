@@ -4,7 +4,6 @@ use std::fs;
 use std::path::Path;
 
 use process_tests::client::url_encode;
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::manual::{IsolatedShell, WAIT_UNTIL_READY, assert_output_matches};
 use process_tests::{Client, Cluster, Node, Reply, Sandbox, advice, tools, wait};
 
@@ -245,7 +244,7 @@ fn setup_of_an_open_node_with_points_is_refused_until_its_owner_sets_the_key() {
 
 #[test]
 fn setup_in_a_cluster_needs_a_secret_and_then_closes_every_member() {
-    let mut cluster = Cluster::start(2);
+    let mut cluster = Cluster::new(2).with_elections().start_all();
     let refusal = set_up(cluster.client(0));
     assert!(
         refusal.text().contains("cluster.secret"),
@@ -257,7 +256,7 @@ fn setup_in_a_cluster_needs_a_secret_and_then_closes_every_member() {
     cluster.nodes.iter_mut().for_each(|node| node.kill());
     cluster.set("cluster", "secret", "\"what-both-share\"");
     let cluster = cluster.start_all();
-    wait::until("the set-up succeeds", RECOVERY_TIMEOUT, || {
+    wait::until("the set-up succeeds", || {
         (set_up(cluster.client(0)).status == 201).then_some(())
     });
 
@@ -269,13 +268,13 @@ fn setup_in_a_cluster_needs_a_secret_and_then_closes_every_member() {
 
 #[test]
 fn member_without_the_setting_follows_the_others_even_after_a_wipe_unless_it_says_false() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("cluster", "secret", "\"what-all-three-share\"");
     cluster.nodes[2].sandbox.set("auth", "enabled", "false");
     let mut cluster = cluster.start_all();
     cluster.change_schema(0, "", CREATE_ROOT);
     let wait_until_closed = |cluster: &Cluster| {
-        wait::until("the second member closes", RECOVERY_TIMEOUT, || {
+        wait::until("the second member closes", || {
             (anonymous_status(cluster.client(1)) == 401).then_some(())
         });
     };
@@ -293,7 +292,7 @@ fn member_without_the_setting_follows_the_others_even_after_a_wipe_unless_it_say
 
 #[test]
 fn member_without_the_setting_closes_while_another_member_is_down() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("cluster", "secret", "\"what-all-three-share\"");
     let mut cluster = cluster.start_all();
     cluster.change_schema(0, "", CREATE_ROOT);
@@ -303,7 +302,7 @@ fn member_without_the_setting_closes_while_another_member_is_down() {
     cluster.nodes[0].start();
     cluster.nodes[1].start();
 
-    wait::until("the second member closes", RECOVERY_TIMEOUT, || {
+    wait::until("the second member closes", || {
         (anonymous_status(cluster.client(1)) == 401).then_some(())
     });
 }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use process_tests::client::url_encode;
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::{Cluster, Node, Sandbox, tools, wait};
 use proto::error::NOT_CHANGED;
 
@@ -34,7 +34,7 @@ fn database(cluster: &Cluster, index: usize) -> &Node {
 
 /// Runs statements as `root`, and repeats them while there is no leader.
 fn insist(node: &Node, statements: &str) {
-    wait::until(statements, RECOVERY_TIMEOUT, || {
+    wait::until(statements, || {
         let target = format!("/query?{}", form(statements));
         (post(node, "root", &target, "").status == 200).then_some(())
     });
@@ -76,7 +76,7 @@ fn late_change_is_refused_if_its_password_was_replaced_but_not_if_it_was_only_re
         &node,
         "SET PASSWORD FOR anna = 'new'; SET PASSWORD FOR bert = 'p'",
     );
-    wait::until("the login has replaced the hash", RECOVERY_TIMEOUT, || {
+    wait::until("the login has replaced the hash", || {
         let reply = post(
             &node,
             "root",
@@ -131,7 +131,7 @@ fn request_goes_on_after_it_has_replaced_its_own_password() {
 
 #[test]
 fn node_that_lags_changes_nothing_for_a_replaced_password_or_a_dropped_administrator() {
-    let cluster = start_cluster(3);
+    let cluster = start_cluster(3).with_elections();
     let punctual = database(&cluster, 0);
     let lagging = database(&cluster, 2);
     let addition = format!(r#"{{"node_id":2,"addr":"{}"}}"#, cluster.nodes[1].address);
@@ -214,13 +214,13 @@ fn administrator_repeats_a_finished_removal_without_a_majority_but_begins_no_oth
 
 #[test]
 fn administrator_accepts_a_loss_without_a_leader_while_all_members_respond() {
-    let mut cluster = start_cluster(2);
+    let mut cluster = start_cluster(2).with_elections();
     let node = &mut cluster.nodes[1];
     node.kill_replicator();
     fs::remove_dir_all(node.sandbox.path().join("replicator")).unwrap();
     node.start_replicator();
 
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let reply = post(
             database(&cluster, 0),
             "root",

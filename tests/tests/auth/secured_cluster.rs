@@ -2,17 +2,15 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::node::quote_path;
-use process_tests::{Cluster, tools, wait};
+use process_tests::{Cluster, environment, tools, wait};
 
 /// Sends a request with curl and accepts any certificate.
 fn curl(arguments: &[&str]) -> String {
-    let mut command = Command::new("curl");
+    let mut command = environment::command("curl");
     command
-        .args(["--silent", "--insecure", "--noproxy", "*"])
+        .args(["--silent", "--insecure"])
         .args(["--max-time", "20", "--write-out", " %{http_code}"])
         .args(arguments);
     let output = command.output().expect("curl");
@@ -28,7 +26,7 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
     );
     // As the manual describes, all nodes share one certificate, which does not list their addresses.
     tools::run(
-        Command::new("openssl")
+        environment::command("openssl")
             .args(["req", "-x509", "-newkey", "rsa:4096", "-nodes"])
             .args(["-days", "365", "-subj", "/CN=hyperbytedb"])
             .arg("-keyout")
@@ -36,7 +34,7 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
             .arg("-out")
             .arg(&certificate),
     );
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     for (section, name, value) in [
         ("server", "tls_enabled", "true".to_string()),
         ("server", "tls_cert_path", quote_path(&certificate)),
@@ -61,7 +59,7 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
         }
     };
     // The first admin can be created through any node.
-    wait::until("the first user is created", RECOVERY_TIMEOUT, || {
+    wait::until("the first user is created", || {
         let create = "CREATE USER root WITH PASSWORD 'pw' WITH ALL PRIVILEGES";
         request(2, "", "/query", create)
             .ends_with(" 200")
@@ -71,7 +69,7 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
     assert!(request(1, "root:pw", "/query", "CREATE USER u WITH PASSWORD 'u'").ends_with(" 200"));
     assert!(request(0, "root:pw", "/query", "GRANT WRITE ON d TO u").ends_with(" 200"));
     for index in 0..3 {
-        wait::until("the grant reaches every node", RECOVERY_TIMEOUT, || {
+        wait::until("the grant reaches every node", || {
             let response = request(
                 index,
                 "u:u",
@@ -80,14 +78,14 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
             );
             response.ends_with(" 204").then_some(())
         });
-        let refusal = wait::until("the node has caught up", RECOVERY_TIMEOUT, || {
+        let refusal = wait::until("the node has caught up", || {
             Some(request(index, "u:no", "/write?db=d", "m v=1 1"))
                 .filter(|response| !response.ends_with(" 503"))
         });
         assert!(refusal.ends_with(" 401"), "{refusal}");
     }
     for index in 0..3 {
-        wait::until("all points are everywhere", RECOVERY_TIMEOUT, || {
+        wait::until("all points are everywhere", || {
             let response = request(index, "root:pw", "/query?db=d", "SELECT count(v) FROM m");
             response.contains(",3]").then_some(())
         });
@@ -109,7 +107,7 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
         .set("cluster", "secret", "\"something-else\"");
     cluster.nodes[2].start();
     for index in [0, 2] {
-        wait::until("the log names the secret", RECOVERY_TIMEOUT, || {
+        wait::until("the log names the secret", || {
             let log = cluster.nodes[index].replicator_log();
             log.contains("cluster.secret").then_some(())
         });
@@ -118,7 +116,7 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
 
 fn openssl(arguments: &[&str], directory: &Path) {
     tools::run(
-        Command::new("openssl")
+        environment::command("openssl")
             .args(arguments)
             .current_dir(directory),
     );
@@ -157,7 +155,7 @@ fn generate_certificates(directory: &Path) -> [PathBuf; 3] {
 fn nodes_authenticate_each_other_by_certificate() {
     let directory = tempfile::tempdir().unwrap();
     let [authority, certificate, key] = generate_certificates(directory.path());
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     for (section, name, value) in [
         ("server", "tls_enabled", "true".to_string()),
         ("server", "tls_cert_path", quote_path(&certificate)),
@@ -183,14 +181,14 @@ fn nodes_authenticate_each_other_by_certificate() {
     };
     let wait_for_points = |expected: &str| {
         for index in 0..3 {
-            wait::until("the points are everywhere", RECOVERY_TIMEOUT, || {
+            wait::until("the points are everywhere", || {
                 let count = ["--data-urlencode", "q=SELECT count(v) FROM m"];
                 let response = request(index, "/query?db=d", &count);
                 response.contains(expected).then_some(())
             });
         }
     };
-    wait::until("the database is created", RECOVERY_TIMEOUT, || {
+    wait::until("the database is created", || {
         let response = request(2, "/query", &["--data-urlencode", "q=CREATE DATABASE d"]);
         response.ends_with(" 200").then_some(())
     });
@@ -222,15 +220,13 @@ fn nodes_authenticate_each_other_by_certificate() {
     }
     for (replicator, before) in replicators.iter().zip(before) {
         assert!(before.as_ref().is_some_and(|timestamp| timestamp != "0"));
-        wait::until(
-            "a replicator has the new certificate",
-            RECOVERY_TIMEOUT,
-            || (expiry(replicator) != before).then_some(()),
-        );
+        wait::until("a replicator has the new certificate", || {
+            (expiry(replicator) != before).then_some(())
+        });
     }
     cluster.nodes[0].kill();
     cluster.nodes[0].start();
-    wait::until("a node writes again", RECOVERY_TIMEOUT, || {
+    wait::until("a node writes again", || {
         let response = request(0, "/write?db=d", &["--data-binary", "m v=2 2"]);
         response.ends_with(" 204").then_some(())
     });

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -11,10 +11,7 @@ use process_tests::https::{
 };
 use process_tests::node::quote_path;
 use process_tests::raw::RawConnection;
-use process_tests::{Node, Sandbox, tools, wait};
-
-/// The time limit for a renewed certificate to take effect.
-const RELOAD_TIMEOUT: Duration = Duration::from_secs(20);
+use process_tests::{Node, Sandbox, environment, tools, wait};
 
 fn enable_tls(sandbox: &mut Sandbox, certificate: &Path, key: &Path) {
     sandbox.set("server", "tls_enabled", "true");
@@ -31,16 +28,9 @@ fn start_with_certificate(pair: &CertifiedKey) -> (Sandbox, Node) {
 
 /// Runs curl and returns its output: the body, followed by the HTTP version and the status.
 fn curl(authority: &CertificateAuthority, arguments: &[&str]) -> String {
-    let mut command = Command::new("curl");
+    let mut command = environment::command("curl");
     command
-        .args([
-            "--silent",
-            "--show-error",
-            "--noproxy",
-            "*",
-            "--max-time",
-            "20",
-        ])
+        .args(["--silent", "--show-error", "--max-time", "20"])
         .args(["--write-out", " HTTP/%{http_version} %{http_code}"])
         .arg("--cacert")
         .arg(&authority.certificate)
@@ -69,7 +59,7 @@ fn all_key_types_and_chains_are_served() {
         assert_eq!(response, " HTTP/1.1 204", "{name}");
         let query = format!("{}/query?db=db&q=SELECT+v+FROM+m", node.url());
         assert!(curl(&root, &[&query]).contains("[\"1970-01-01T00:00:00.000000001Z\",1]"));
-        let output = Command::new("openssl")
+        let output = environment::command("openssl")
             .args([
                 "s_client",
                 "-connect",
@@ -222,13 +212,13 @@ fn no_request_fails_while_the_certificate_is_reloaded() {
         is_served(&first).expect("the first certificate");
         install(&second);
         node.signal("HUP");
-        wait::until("reloaded by SIGHUP", RELOAD_TIMEOUT, || is_served(&second));
+        wait::until("reloaded by SIGHUP", || is_served(&second));
         install(&third);
-        wait::until("reloaded by change", RELOAD_TIMEOUT, || is_served(&third));
+        wait::until("reloaded by change", || is_served(&third));
         // A key that does not match the certificate changes nothing.
         let offset = sandbox.log().len();
         fs::copy(&first.key, &live.key).unwrap();
-        wait::until("the mismatch is logged", RELOAD_TIMEOUT, || {
+        wait::until("the mismatch is logged", || {
             let log = sandbox.log();
             log[offset..]
                 .contains("does not match the certificate")
@@ -236,7 +226,7 @@ fn no_request_fails_while_the_certificate_is_reloaded() {
         });
         is_served(&third).expect("the third certificate still");
         install(&first);
-        wait::until("good again", RELOAD_TIMEOUT, || is_served(&first));
+        wait::until("good again", || is_served(&first));
         stop.store(true, Ordering::Relaxed);
         (load.join().unwrap(), start.elapsed().as_secs_f64())
     });
@@ -293,7 +283,7 @@ fn metrics_report_certificate_expiry() {
         start_with_certificate(&root.issue(directory.path(), "server", FASTEST_KEY_KIND));
     let url = format!("{}/metrics", node.url());
     let name = "\nhyperbytedb_tls_certificate_expires_timestamp_seconds ";
-    let expiry = wait::until("the certificate expiry is reported", RELOAD_TIMEOUT, || {
+    let expiry = wait::until("the certificate expiry is reported", || {
         let text = curl(&root, &[&url]);
         let (_, value) = text.split_once(name)?;
         let expiry: f64 = value.lines().next()?.parse().ok()?;

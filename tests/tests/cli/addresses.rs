@@ -1,15 +1,13 @@
 //! What "all addresses" covers. Each node has a network of its own, in which IPv6 sockets exclude IPv4 by default.
 
 use std::process::Command;
-use std::time::Duration;
 
-use process_tests::{Node, Sandbox, privileges, tools, wait};
+use process_tests::{Node, Sandbox, environment, privileges, tools, wait};
 use seccompiler::{
     BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
     SeccompRule,
 };
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const PREPARATION: &str = "
     PATH=$PATH:/usr/sbin ip link set lo up
     echo 1 >/proc/sys/net/ipv6/bindv6only
@@ -40,7 +38,7 @@ fn isolated_sandbox() -> Sandbox {
 
 /// A script that runs in the node's network.
 fn script(node: &Node, text: &str) -> Command {
-    let mut command = Command::new("nsenter");
+    let mut command = environment::command("nsenter");
     command.args(["--target", &node.pid().to_string(), "--net"]);
     if !privileges::is_root() {
         command.args(["--user", "--preserve-credentials"]);
@@ -52,7 +50,7 @@ fn script(node: &Node, text: &str) -> Command {
 /// Posts a body, and returns the response unless the request fails.
 fn post(node: &Node, host: &str, path: &str, body: &str) -> Option<String> {
     let url = format!("http://{host}:{}{path}", node.port());
-    let curl = format!("curl --fail --noproxy '*' --max-time 30 '{url}' --data '{body}'");
+    let curl = format!("curl --fail --max-time 30 '{url}' --data '{body}'");
 
     let output = script(node, &curl).output().unwrap();
     output
@@ -67,7 +65,7 @@ fn assert_serves_all_protocols(node: &Node, host: &str, label: &str) {
         format!("echo udp_{label} v=1 >/dev/udp/{ip}/8089; echo tcp_{label} 1 >/dev/tcp/{ip}/2003");
     tools::run(&mut script(node, &send));
 
-    wait::until("the points of both listeners", TIMEOUT, || {
+    wait::until("the points of both listeners", || {
         post(node, host, "/query?db=d", "q=SHOW MEASUREMENTS")
             .filter(|response| response.matches(label).count() == 2)
     });
@@ -127,5 +125,5 @@ fn node_without_ipv6_serves_ipv4_and_keeps_its_port_across_a_recovery_in_namespa
 
     // The port was picked at random, so the node must have kept it.
     node.set_limit("fsize", "unlimited");
-    wait::until("a write after the restart", TIMEOUT, write);
+    wait::until("a write after the restart", write);
 }

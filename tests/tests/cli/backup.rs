@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
-use process_tests::{Client, Node, S3Service, Sandbox, WriterPool, tools, wait};
+use process_tests::{Client, Node, S3Service, Sandbox, WriterPool, environment, tools, wait};
 use serde_json::Value;
 
 fn run(sandbox: &Sandbox, arguments: &[&str]) -> Output {
@@ -179,7 +179,7 @@ fn export_is_importable_by_both_clis() {
     node.client().run("DROP DATABASE d");
 
     let influx = tools::influx();
-    let mut command = std::process::Command::new(influx);
+    let mut command = environment::command(influx);
     command.args(["-host", "127.0.0.1", "-port", node.port()]);
     command.args(["-import", "-compressed", "-precision", "ns", "-path", &out]);
     tools::run(&mut command);
@@ -302,9 +302,7 @@ fn import_can_be_resumed_after_it_is_killed() {
     let mut slow_import = sandbox.command(&[&import[..], &["--pps", "50000"]].concat());
     let mut child = slow_import.spawn().unwrap();
     let progress = sandbox.path().join("lines.progress");
-    wait::until("the first lines", Duration::from_secs(30), || {
-        progress.exists().then_some(())
-    });
+    wait::until("the first lines", || progress.exists().then_some(()));
     child.kill().unwrap();
     child.wait().unwrap();
     let output = run_ok(&sandbox, &import);

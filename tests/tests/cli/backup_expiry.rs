@@ -1,6 +1,6 @@
 //! Backups whose points have expired since they were taken.
 
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use process_tests::clock::FakeClock;
 use process_tests::manual::page_blocks;
@@ -108,11 +108,9 @@ fn node_of_the_recovery_drill_returns_expired_points_even_after_the_hold() {
     let ordinary = restore("[retention]\n");
     let files = ordinary.data_files(".parquet");
     let _ordinary_node = ordinary.start();
-    wait::until(
-        "an ordinary node removes the points",
-        Duration::from_secs(60),
-        || files.iter().any(|file| !file.exists()).then_some(()),
-    );
+    wait::until("an ordinary node removes the points", || {
+        files.iter().any(|file| !file.exists()).then_some(())
+    });
 
     assert_eq!(count(&node, "d"), 1);
     node.client()

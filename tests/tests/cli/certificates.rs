@@ -2,13 +2,12 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::Duration;
 
 use process_tests::tools::ChildGuard;
-use process_tests::{Sandbox, tools, wait};
+use process_tests::{Sandbox, environment, tools, wait};
 
 fn openssl(sandbox: &Sandbox, words: &str) -> Command {
-    let mut command = Command::new("openssl");
+    let mut command = environment::command("openssl");
     command
         .args(words.split_whitespace())
         .current_dir(sandbox.path());
@@ -62,7 +61,7 @@ fn serve(sandbox: &Sandbox) -> (ChildGuard, String) {
     let words = "s_server -www -accept 127.0.0.1:0 -cert cert.pem -key key.pem";
     let server = tools::start(&mut openssl(sandbox, words), &log);
 
-    let url = wait::until("the port of OpenSSL", Duration::from_secs(60), || {
+    let url = wait::until("the port of OpenSSL", || {
         let text = fs::read_to_string(&log).ok()?;
         let (address, _) = text.split_once("ACCEPT ")?.1.split_once('\n')?;
         Some(format!("https://{address}"))
@@ -130,9 +129,7 @@ fn s3_endpoint_that_is_marked_as_a_ca_is_explained_at_the_start_and_by_the_check
     assert_refused(&sandbox, &["config", "check"], "CA:FALSE");
 
     let _node = sandbox.start_unready();
-    wait::until("the remedy in the log", Duration::from_secs(60), || {
-        sandbox.log().find("CA:FALSE")
-    });
+    wait::until("the remedy in the log", || sandbox.log().find("CA:FALSE"));
 }
 
 #[test]

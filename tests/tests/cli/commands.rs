@@ -1,9 +1,8 @@
 //! The commands other than the server.
 
 use std::fs;
-use std::process::Command;
 
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, environment, tools};
 
 use super::influx::assert_failure;
 
@@ -153,7 +152,7 @@ fn completions_and_man_pages_cover_commands() {
     fs::write(&path, script).expect("a file");
     let complete = "source completions && COMP_WORDS=(hyperbytedb clu) COMP_CWORD=1 \
                     && _hyperbytedb hyperbytedb clu hyperbytedb && echo ${COMPREPLY[@]}";
-    let mut bash = Command::new("bash");
+    let mut bash = environment::command("bash");
     bash.args(["-c", complete]).current_dir(sandbox.path());
     assert_eq!(tools::run(&mut bash).trim(), "cluster");
     tools::run(&mut sandbox.command(&["man", "pages"]));

@@ -1,16 +1,15 @@
 //! Conversion of InfluxDB configuration files.
 
 use std::fs;
-use std::process::Command;
 
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, environment, tools};
 
 #[test]
 fn default_influxdb_config_converts_to_valid_config() {
     let influxd = tools::find_program("influxd", "influxdb");
     let sandbox = Sandbox::new();
     let source = sandbox.path().join("influxdb.conf");
-    let output = Command::new(influxd).arg("config").output();
+    let output = environment::command(influxd).arg("config").output();
     fs::write(&source, output.expect("influxd runs").stdout).expect("its configuration");
     let (source, target) = (source.to_string_lossy(), "converted.toml");
     let convert = ["config", "convert", &source, "--out", target];

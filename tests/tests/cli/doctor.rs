@@ -4,7 +4,7 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::process::Output;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use process_tests::client::url_encode;
 use process_tests::{Client, InfluxDb, Node, Sandbox, wait};
@@ -351,11 +351,9 @@ fn internal_and_unselected_databases_are_ignored() {
         ("INFLUXDB_MONITOR_STORE_INTERVAL", "1s"),
     ];
     let pair = ServerPair::populated(&settings);
-    wait::until(
-        "InfluxDB creates _internal",
-        Duration::from_secs(30),
-        || (pair.influxdb.client().rows("", "SHOW DATABASES").len() == 3).then_some(()),
-    );
+    wait::until("InfluxDB creates _internal", || {
+        (pair.influxdb.client().rows("", "SHOW DATABASES").len() == 3).then_some(())
+    });
     pair.assert_doctor(&[], 0, &[]);
     pair.node.client().run("DROP DATABASE home");
     pair.assert_doctor(&["--only", "curl", "--db", "telegraf"], 0, &[]);

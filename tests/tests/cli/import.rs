@@ -10,9 +10,8 @@ mod workbooks;
 
 use std::fs;
 use std::process::{Command, Output, Stdio};
-use std::time::Duration;
 
-use process_tests::{Client, Node, Sandbox, tools, wait};
+use process_tests::{Client, Node, Sandbox, environment, tools, wait};
 use serde_json::{Value, json};
 
 /// A node with an empty database, and a directory for files.
@@ -106,9 +105,7 @@ fn later_line_overwrites_earlier_one() {
     let mut slow_import = fixture.command(&[&import[..], &["--pps", "40000"]].concat());
     let mut child = slow_import.stdout(Stdio::null()).spawn().expect("it runs");
     let progress = fixture.sandbox.path().join("twice.progress");
-    wait::until("the first lines", Duration::from_secs(30), || {
-        progress.exists().then_some(())
-    });
+    wait::until("the first lines", || progress.exists().then_some(()));
     child.kill().expect("it is killed");
     child.wait().expect("it has ended");
     assert_eq!(fixture.run(&import).status, Some(0));
@@ -197,7 +194,7 @@ fn line_protocol_can_be_imported_in_any_encoding() {
     let text =
         "w\u{e4}rme,ort=K\u{f6}ln state=\"open\",v=1 1\r\nw\u{e4}rme,ort=K\u{f6}ln v=2 2\r\n";
     let plain_path = fixture.write_file("plain", text);
-    tools::run(Command::new("gzip").args(["--keep", &plain_path]));
+    tools::run(environment::command("gzip").args(["--keep", &plain_path]));
     let compressed = fs::read(format!("{plain_path}.gz")).expect("gzip");
     let latin1: Vec<u8> = text.chars().map(|letter| letter as u8).collect();
     for (name, content, options) in [
@@ -244,7 +241,7 @@ fn server_accepts_crlf_and_rejects_unknown_encodings() {
         assert!(reply.text().contains("gzip"), "{}", reply.text());
     }
     let path = fixture.write_file("lines", "n v=1 1\n");
-    tools::run(Command::new("gzip").arg(&path));
+    tools::run(environment::command("gzip").arg(&path));
     let body = fs::read(format!("{path}.gz")).expect("gzip");
     let headers = [("Content-Encoding", "x-gzip")];
     let reply = fixture
@@ -308,7 +305,7 @@ fn complete_lines_of_a_truncated_file_are_imported() {
         .map(|n| format!("m v={} {n}\n", noise(n)))
         .collect();
     let path = fixture.write_file("lines", lines);
-    tools::run(Command::new("gzip").arg(&path));
+    tools::run(environment::command("gzip").arg(&path));
     let compressed = fs::read(format!("{path}.gz")).expect("gzip");
     let truncated = fixture.write_file("cut.gz", &compressed[..compressed.len() / 2]);
     let output = fixture.import(&truncated, &[]);
@@ -648,9 +645,7 @@ fn resumed_import_requires_the_same_options_and_remembers_earlier_failures() {
     let mut slow_import = fixture.command(&[&import[..], &["--pps", "100"]].concat());
     let mut child = slow_import.stdout(Stdio::null()).spawn().expect("it runs");
     let progress = fixture.sandbox.path().join("m.csv.progress");
-    wait::until("the first rows", Duration::from_secs(30), || {
-        progress.exists().then_some(())
-    });
+    wait::until("the first rows", || progress.exists().then_some(()));
     child.kill().expect("it is killed");
     child.wait().expect("it has ended");
     let output = fixture.run(&[&import[..], &["--types", "v=integer"]].concat());

@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 use process_tests::https::SelfSignedCert;
 use process_tests::node::quote_path;
 use process_tests::random::{self, SeededRng};
-use process_tests::{Node, Sandbox, advice, binary, setting, tools};
+use process_tests::{Node, Sandbox, advice, binary, environment, setting, tools};
 use serde_json::json;
 
 /// A link to the program, as the image has.
@@ -45,7 +45,7 @@ fn pipe(sandbox: &Sandbox, mut command: Command, input: &str) -> Command {
 #[track_caller]
 fn assert_same_output(sandbox: &Sandbox, node: &Node, arguments: &[&str], input: &str) -> Output {
     let ours = influx(sandbox, node, arguments);
-    let mut theirs = Command::new(tools::influx());
+    let mut theirs = environment::command(tools::influx());
     theirs.args(ours.get_args());
     let [ours, theirs] =
         [ours, theirs].map(|command| pipe(sandbox, command, input).output().unwrap());
@@ -385,7 +385,7 @@ fn credentials_come_from_flags_or_variables_over_tls_or_a_socket() {
     let node = sandbox.start();
     let run = |flags: &str, statement: &str| {
         let mut command = influx(&sandbox, &node, &["-execute", statement]);
-        command.args(flags.split(' ')).env_remove("SSL_CERT_FILE");
+        command.args(flags.split(' '));
         command
     };
     let create_user = "CREATE USER root WITH PASSWORD '-p w' WITH ALL PRIVILEGES";

@@ -10,7 +10,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use process_tests::http_faults::HttpFaultProxy;
-use process_tests::{Node, Sandbox, advice, tools};
+use process_tests::{Node, Sandbox, advice, environment, tools};
 
 use crate::influx::{assert_failure, link};
 
@@ -18,7 +18,7 @@ const SETUP: &str = "influx setup --host $URL -u ida -p long-enough -o mill -b f
 
 /// A script that stops at its first failure.
 fn script(sandbox: &Sandbox, node: &Node, text: &str) -> std::process::Command {
-    let mut command = std::process::Command::new("bash");
+    let mut command = environment::command("bash");
     let path = format!(
         "{}:{}",
         sandbox.path().display(),
@@ -99,13 +99,13 @@ fn provisioning_script_cuts_ids_and_tokens_out_of_tables() {
         bran=$(influx bucket create -n bran -r 1w --hide-headers | cut -f 1)
         influx bucket update -i $bran -r 30d --hide-headers | cut -f 2,3
         writer=$(influx auth create -d 'the scale' --write-bucket $bran --hide-headers | cut -f 3)
-        influx write -t $writer -b bran -p us 'm,sack=a v=1 1900000000000000'
-        printf 'ignored\nm,b,2,1900000001\n' | influx write -t $writer --bucket-id $bran -p s --skipHeader 1 \
+        influx write -t $writer -b bran -p us 'm,sack=a v=1 7300000000000000'
+        printf 'ignored\nm,b,2,7300000001\n' | influx write -t $writer --bucket-id $bran -p s --skipHeader 1 \
             --header '#datatype measurement,tag,double,dateTime:number' --header m,sack,v,time
-        influx delete -b bran --start 2030-01-01T00:00:00Z --stop 2031-01-01T00:00:00Z -p 'sack="a"'
+        influx delete -b bran --start 2201-01-01T00:00:00Z --stop 2202-01-01T00:00:00Z -p 'sack="a"'
         influx user create -n otto -p long-enough >/dev/null
         all=$(influx auth create --all-access -u otto --hide-headers | awk '{print $2}')
-        influx query -t $all --raw 'from(bucket: "bran") |> range(start: 0, stop: 2031-01-01) |> keep(columns: ["_value"])' | grep ^,, | tr -d '\r'
+        influx query -t $all --raw 'from(bucket: "bran") |> range(start: 0, stop: 2202-01-01) |> keep(columns: ["_value"])' | grep ^,, | tr -d '\r'
         influx v1 dbrp create --bucket-id $bran --db silo --rp weeks --default --hide-headers | cut -f 2,4,5
         influx v1 auth create --username ida --password only-looks --read-bucket $bran --json | grep '"token"'
         influx -port ${URL##*:} -username ida -password only-looks -database silo -format csv -execute 'SELECT v FROM m'
@@ -115,7 +115,7 @@ fn provisioning_script_cuts_ids_and_tokens_out_of_tables() {
         influx config create -n other -u http://localhost:1 -t secret >/dev/null
         influx config ls --hide-headers | cut -f 1,2
     "#;
-    let expected = "bran\t720h0m0s\n,,0,2\nsilo\tweeks\ttrue\n\t\"token\": \"ida\",\nname,time,v\nm,1900000001000000000,2\n\
+    let expected = "bran\t720h0m0s\n,,0,2\nsilo\tweeks\ttrue\n\t\"token\": \"ida\",\nname,time,v\nm,7300000001000000000,2\n\
         \t\"status\": \"inactive\",\nsift\tinactive\t1h\n*\tdefault\n\tother";
     assert_eq!(
         tools::run(&mut script(&sandbox, &node, text)).trim_end(),

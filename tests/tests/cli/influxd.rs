@@ -3,15 +3,13 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use process_tests::https::SelfSignedCert;
-use process_tests::{Client, InfluxDb, Node, Sandbox, binary, tools, wait};
+use process_tests::{Client, InfluxDb, Node, Sandbox, binary, environment, tools, wait};
 use serde_json::{Value, json};
 
 use crate::influx::{assert_failure, link};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A command in the environment of the node's container.
 fn influxd(sandbox: &Sandbox, node: &Node, arguments: &str) -> Command {
@@ -66,7 +64,7 @@ fn every_form_of_the_run_command_applies_the_config_file() {
             &sandbox.path().join("node.log"),
         );
         let client = Client::new(&format!("http://{address}"));
-        let reply = wait::until("the node responds", TIMEOUT, || {
+        let reply = wait::until("the node responds", || {
             client
                 .try_query("", "SHOW DATABASES")
                 .ok()
@@ -74,8 +72,8 @@ fn every_form_of_the_run_command_applies_the_config_file() {
         });
         assert!(matches!(reply.status, 401 | 403), "{}", reply.text());
         let pid_file = sandbox.path().join("run/pid");
-        tools::run(Command::new("kill").arg(fs::read_to_string(&pid_file).unwrap()));
-        wait::until("the node removes its PID file", TIMEOUT, || {
+        tools::run(environment::command("kill").arg(fs::read_to_string(&pid_file).unwrap()));
+        wait::until("the node removes its PID file", || {
             (!pid_file.exists()).then_some(())
         });
     }
@@ -372,14 +370,14 @@ fn restore_of_two_full_influxdb_backups_leaves_out_what_was_dropped_between_them
     };
     let first_backup = seconds();
     let _response = source.query("d", "DROP MEASUREMENT gone");
-    wait::until("a compaction removes the shard's file", TIMEOUT, || {
+    wait::until("a compaction removes the shard's file", || {
         let probe = tempfile::tempdir().unwrap();
         influxdb.back_up(probe.path(), Some("d"));
         let archive = probe.path().join("d.autogen.00001.00");
-        let members = tools::run(Command::new("tar").arg("-tf").arg(archive));
+        let members = tools::run(environment::command("tar").arg("-tf").arg(archive));
         members.is_empty().then_some(())
     });
-    wait::until("the next backup gets another name", TIMEOUT, || {
+    wait::until("the next backup gets another name", || {
         (seconds() > first_backup).then_some(())
     });
     influxdb.back_up(&sandbox.path().join("nightly"), None);
@@ -456,7 +454,7 @@ fn backup_and_restore_use_the_tls_settings_and_administrator_of_the_container() 
         &mut in_container("influxd"),
         &sandbox.path().join("node.log"),
     );
-    wait::until("the node is ready", TIMEOUT, || {
+    wait::until("the node is ready", || {
         in_container("health --ready")
             .output()
             .unwrap()

@@ -1,14 +1,13 @@
 //! Commands and routes that inspect and compact the files on disk.
 
 use std::fs;
-use std::path::PathBuf;
 use std::process::Output;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::UNIX_EPOCH;
 
 use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND};
 use process_tests::node::quote_path;
 use process_tests::random::SeededRng;
-use process_tests::{Client, Node, Sandbox, wait};
+use process_tests::{Client, Node, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
 const DAY_NS: i64 = 86_400_000_000_000;
@@ -176,35 +175,41 @@ fn compaction_yields_daily_files_and_purges_deleted_host() {
     for batch in lines.chunks(900) {
         let before = file_count();
         client.write("db", &batch.join("\n"));
-        wait::until("a flush", Duration::from_secs(30), || {
-            (file_count() > before).then_some(())
-        });
+        wait::until("a flush", || (file_count() > before).then_some(()));
     }
     // These points are in memory when the compaction is requested.
     client.write("db", &lines[..10].join("\n"));
     let query = "SELECT sum(v), count(v) FROM m GROUP BY host";
     let expected = client.query("db", query);
     compact();
-    let wait_for_daily_files = || {
-        wait::until("a file a day", Duration::from_secs(30), || {
-            (file_count() == 3).then(|| sandbox.data_files(".parquet"))
-        })
-    };
-    wait_for_daily_files();
+    assert_eq!(file_count(), 3);
     assert_eq!(client.query("db", query), expected);
+
     let _deleted = client.query("db", "DELETE FROM m WHERE host = 'h7'");
     compact();
-    // Files that compaction has replaced are deleted after a short delay.
-    wait::until("no file has the host", Duration::from_secs(30), || {
-        let has_host = |file: &PathBuf| {
-            let (_, text) = run(
-                &sandbox,
-                &["inspect", "parquet", &file.to_string_lossy(), "--json"],
-            );
-            text.contains("\"h7\"")
-        };
-        (!wait_for_daily_files().iter().any(has_host)).then_some(())
-    });
+    assert_eq!(file_count(), 3);
+    for file in sandbox.data_files(".parquet") {
+        let (_, text) = run(
+            &sandbox,
+            &["inspect", "parquet", &file.to_string_lossy(), "--json"],
+        );
+        assert!(!text.contains("\"h7\""), "{text}");
+    }
+}
+
+#[test]
+fn compact_with_wait_returns_once_a_slow_purger_has_removed_the_replaced_files() {
+    let sandbox = Sandbox::new().with_variable("HYPERBYTEDB_TEST_WORKER_DELAY_MS", "500");
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE db");
+    node.client().write("db", "m v=1 1");
+    node.client().flush();
+    node.client().write("db", "m v=2 2");
+
+    tools::run(&mut sandbox.command(&["compact", "--wait", "--url", node.url()]));
+
+    assert_eq!(sandbox.data_files(".parquet").len(), 1);
+    assert_eq!(node.client().rows("db", "SELECT v FROM m").len(), 2);
 }
 
 #[test]

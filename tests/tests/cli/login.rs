@@ -62,11 +62,7 @@ fn self_signed_certificate_gets_advice_unless_the_config_file_supplies_it() {
         tools::run(command(arguments).args(["--config", "node.toml"]));
     }
     let influx = ["influx", "-ssl", "-host", "127.0.0.1", "-port", node.port()];
-    assert_failure(
-        sandbox.command(&influx).env_remove("SSL_CERT_FILE"),
-        1,
-        "SSL_CERT_FILE",
-    );
+    assert_failure(&mut sandbox.command(&influx), 1, "SSL_CERT_FILE");
 }
 
 #[test]

@@ -4,13 +4,10 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::Duration;
+use std::process::{Child, Stdio};
 
 use process_tests::node::kill_and_reap;
-use process_tests::{Sandbox, binary, tools, wait};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
+use process_tests::{Sandbox, binary, environment, tools, wait};
 
 /// The program, running on a pseudo-terminal.
 pub struct Terminal {
@@ -45,7 +42,7 @@ impl Terminal {
     /// Waits until each of the texts has appeared, in order.
     pub fn expect(&mut self, texts: &[&str]) {
         for text in texts {
-            let end = wait::until(&format!("{text:?} on the terminal"), TIMEOUT, || {
+            let end = wait::until(&format!("{text:?} on the terminal"), || {
                 let screen = fs::read(&self.screen).unwrap();
                 let mut windows = screen[self.seen..].windows(text.len());
                 windows.position(|window| window == text.as_bytes())
@@ -66,8 +63,8 @@ impl Terminal {
         let id = self.child.id();
         let program = fs::read_to_string(format!("/proc/{id}/task/{id}/children")).unwrap();
         let device = format!("/proc/{}/fd/0", program.trim());
-        wait::until("the echo is off", TIMEOUT, || {
-            let modes = tools::run(Command::new("stty").args(["-a", "-F", &device]));
+        wait::until("the echo is off", || {
+            let modes = tools::run(environment::command("stty").args(["-a", "-F", &device]));
             modes
                 .split_whitespace()
                 .any(|mode| mode == "-echo")
@@ -77,10 +74,7 @@ impl Terminal {
     }
 
     pub fn exit_code(&mut self) -> Option<i32> {
-        wait::until("the command exits", TIMEOUT, || {
-            self.child.try_wait().unwrap()
-        })
-        .code()
+        wait::until("the command exits", || self.child.try_wait().unwrap()).code()
     }
 }
 

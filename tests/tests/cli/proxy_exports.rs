@@ -2,14 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::thread;
-use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::tools::ChildGuard;
-use process_tests::{Node, Sandbox, tools, wait};
+use process_tests::{Node, Sandbox, environment, tools, wait};
 
 use crate::influx::assert_failure;
 
@@ -41,14 +39,12 @@ fn start_plain_nginx(sandbox: &Sandbox, node: &Node) -> ChildGuard {
     fs::write(sandbox.path().join("nginx.conf"), config).unwrap();
 
     let nginx = tools::start(
-        Command::new(tools::find_program("nginx", "nginx-light"))
+        environment::command(tools::find_program("nginx", "nginx-light"))
             .args(["-e", "stderr", "-c", "nginx.conf", "-p"])
             .arg(sandbox.path()),
         &sandbox.path().join("nginx.log"),
     );
-    wait::until("nginx listens", Duration::from_secs(60), || {
-        socket.exists().then_some(())
-    });
+    wait::until("nginx listens", || socket.exists().then_some(()));
     nginx
 }
 

@@ -8,13 +8,10 @@ mod refusals;
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use process_tests::node::find_files;
-use process_tests::{Node, Sandbox, advice, wait};
+use process_tests::{Node, Sandbox, advice};
 use test_support::random::SeededRng;
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running node with the database `d`, which compacts only on request.
 struct Home {
@@ -106,10 +103,8 @@ impl Home {
     /// Leaves one file of a measurement, and returns it.
     fn compact(&self, measurement: &str) -> PathBuf {
         self.expect(&["compact", "--wait"], 0, &[]);
-        wait::until("the replaced files are gone", TIMEOUT, || {
-            let files = files_of(&self.sandbox.data_dir(), measurement);
-            (files.len() == 1).then(|| self.file(measurement))
-        })
+        assert_eq!(files_of(&self.sandbox.data_dir(), measurement).len(), 1);
+        self.file(measurement)
     }
 
     #[track_caller]

@@ -3,12 +3,10 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 
 use process_tests::cluster::wipe;
 use process_tests::node::find_files;
-use process_tests::{Cluster, Node, Sandbox, advice, tools, wait};
+use process_tests::{Cluster, Node, Sandbox, advice, environment, tools, wait};
 
 const RECOVER: [&str; 3] = ["recover", "--from", "files"];
 
@@ -100,7 +98,7 @@ fn health_of_a_node_with_a_missing_file_advises_a_rebuild_that_keeps_its_schema(
     let file = sandbox.data_files(".parquet").remove(0);
     fs::remove_file(&file).unwrap();
     let node = sandbox.start_unready();
-    let health = wait::eventually(Duration::from_secs(60), || {
+    let health = wait::eventually(|| {
         let health = node.client().get("/health").text();
         assert_mentions(&health, &["recover --from files"]);
         health
@@ -139,7 +137,7 @@ fn advice_for_a_lost_data_directory_of_a_single_node_says_its_cost_and_keeps_the
 
 #[test]
 fn advice_for_a_lost_data_directory_of_a_member_leads_to_its_peers() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3).with_elections().start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=1 1");
     cluster.wait_for_count("SELECT count(v) FROM m", 1);
@@ -324,7 +322,7 @@ fn backup_of_one_database_replaces_only_a_node_that_has_nothing_else() {
 
 fn copy_back(directory: &Path, kept: &str) {
     tools::run(
-        Command::new("cp")
+        environment::command("cp")
             .args(["-a", kept, "."])
             .current_dir(directory),
     );

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use process_tests::cluster::wipe;
 use process_tests::node::{find_files, quote_path};
-use process_tests::{Cluster, Sandbox, advice, binary, privileges, tools};
+use process_tests::{Cluster, Sandbox, advice, binary, environment, privileges, tools};
 
 const SERVICE: u32 = 65534;
 const RESTORE: [&str; 4] = ["restore", "--from", "backups", "--force"];
@@ -28,7 +28,11 @@ fn service_with_backup(mut sandbox: Sandbox) -> Sandbox {
 fn run_as_service(sandbox: &mut Sandbox) {
     privileges::require_root();
     let owner = format!("{SERVICE}:{SERVICE}");
-    tools::run(Command::new("chown").arg(&owner).arg(sandbox.path()));
+    tools::run(
+        environment::command("chown")
+            .arg(&owner)
+            .arg(sandbox.path()),
+    );
 
     for program in [binary::hyperbytedb(), binary::replicator()] {
         let copy = sandbox.path().join(program.file_name().unwrap());
@@ -47,7 +51,7 @@ fn run_as_service(sandbox: &mut Sandbox) {
 }
 
 fn as_root(sandbox: &Sandbox, arguments: &[&str]) -> Command {
-    let mut command = Command::new(binary::hyperbytedb());
+    let mut command = environment::command(binary::hyperbytedb());
     command
         .args(arguments)
         .arg("--config")
@@ -163,7 +167,7 @@ fn repair_in_a_directory_of_roots_succeeds_and_prints_the_chown_unless_it_is_ref
 
 #[test]
 fn new_cluster_leaves_a_replicator_that_its_service_can_start_as_root() {
-    let mut cluster = Cluster::new(1);
+    let mut cluster = Cluster::new(1).with_elections();
     run_as_service(&mut cluster.nodes[0].sandbox);
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
@@ -172,7 +176,7 @@ fn new_cluster_leaves_a_replicator_that_its_service_can_start_as_root() {
     let node = &mut cluster.nodes[0];
     node.kill_replicator();
     tools::run(
-        Command::new(binary::replicator())
+        environment::command(binary::replicator())
             .args(["--force-new-cluster", "--config"])
             .arg(node.sandbox.write_config()),
     );
@@ -184,14 +188,14 @@ fn new_cluster_leaves_a_replicator_that_its_service_can_start_as_root() {
 
 #[test]
 fn new_cluster_that_cannot_hand_its_files_back_succeeds_and_prints_the_chown_as_root() {
-    let mut cluster = Cluster::new(1);
+    let mut cluster = Cluster::new(1).with_elections();
     run_as_service(&mut cluster.nodes[0].sandbox);
     let mut cluster = cluster.start_all();
 
     let node = &mut cluster.nodes[0];
     node.kill_replicator();
     let warning = tools::run(
-        Command::new("setpriv")
+        environment::command("setpriv")
             .arg("--bounding-set=-chown")
             .arg(binary::replicator())
             .args(["--force-new-cluster", "--config"])

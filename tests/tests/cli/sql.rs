@@ -5,14 +5,12 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Output};
-use std::time::Duration;
 
 use process_tests::{Node, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
 use crate::prompt::Terminal;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const ALL_POINTS: &str = "SELECT time, host, n FROM m ORDER BY time";
 
 fn start_with_points(sandbox: &Sandbox) -> Node {
@@ -198,11 +196,9 @@ fn ctrl_c_at_the_prompt_cancels_the_statement_on_the_node() {
     // The second round shows that the line editor leaves the signal handler in place.
     for _ in 0..2 {
         terminal.press(endless, &[]);
-        wait::until("the statement runs", TIMEOUT, || is_running().then_some(()));
+        wait::until("the statement runs", || is_running().then_some(()));
         terminal.press("\x03", &["cancelled", "d> "]);
-        wait::until("the statement ends", TIMEOUT, || {
-            (!is_running()).then_some(())
-        });
+        wait::until("the statement ends", || (!is_running()).then_some(()));
     }
     terminal.press("SELECT 111 * 111;\r", &["12321", "d> "]);
 }

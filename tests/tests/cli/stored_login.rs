@@ -370,10 +370,7 @@ fn start_secured_node() -> (Sandbox, Node) {
 /// A command to which only its arguments and the login give an address.
 fn command(sandbox: &Sandbox, arguments: &[&str]) -> Command {
     let mut command = sandbox.command(arguments);
-    command
-        .env_remove("HYPERBYTEDB_URL")
-        .env_remove("INFLUX_HOST")
-        .env("INFLUX_CONFIGS_PATH", "configs");
+    command.env("INFLUX_CONFIGS_PATH", "configs");
     command
 }
 

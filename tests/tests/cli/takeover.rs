@@ -16,14 +16,12 @@ use std::time::Duration;
 use process_tests::compose::image;
 use process_tests::disk::SmallDisk;
 use process_tests::node::{find_files, kill_and_reap, quote_path, signal};
-use process_tests::{Client, InfluxDb, Node, Sandbox, advice, tools, wait};
+use process_tests::{Client, InfluxDb, Node, Sandbox, advice, environment, tools, wait};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use crate::first_start::influxdb_files::{USUAL_PLACES, container, influxdb_files, listing};
 use crate::first_start::sandbox_with_env;
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The variables by which the node knows an image of the Dockerfile. The sandbox has its own directories and address.
 fn image_variables(target: &str) -> Vec<String> {
@@ -114,7 +112,7 @@ impl WaitingTakeover {
             lock: Some(lock),
         };
 
-        wait::until("the takeover waits", TIMEOUT, || {
+        wait::until("the takeover waits", || {
             sandbox.log()[earlier_log..]
                 .contains("waiting for another process")
                 .then_some(())
@@ -123,10 +121,7 @@ impl WaitingTakeover {
     }
 
     fn exit_code(&mut self) -> Option<i32> {
-        wait::until("the node exits", TIMEOUT, || {
-            self.process.try_wait().unwrap()
-        })
-        .code()
+        wait::until("the node exits", || self.process.try_wait().unwrap()).code()
     }
 }
 
@@ -214,7 +209,7 @@ fn copy_inside_a_data_directory_that_is_mounted_alone_is_reported_and_lets_influ
     let data = sandbox.path().join("volume/data");
     let _disk = SmallDisk::mount(&data, 400);
     tools::run(
-        Command::new("cp")
+        environment::command("cp")
             .arg("-aT")
             .arg(files.path().join("data"))
             .arg(&data),

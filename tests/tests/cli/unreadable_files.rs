@@ -107,7 +107,7 @@ fn rebuild_that_may_not_read_a_file_fails_and_can_be_repeated() {
 
 #[test]
 fn replicator_that_may_not_read_its_identity_advises_no_removal() {
-    let mut cluster = Cluster::start(1);
+    let mut cluster = Cluster::new(1).with_elections().start_all();
     let node = &mut cluster.nodes[0];
     node.kill_replicator();
     let sandbox = &node.sandbox;

@@ -3,12 +3,9 @@
 use std::fs;
 use std::net::TcpListener;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::{Sandbox, tools, wait};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
 fn write_says_once_why_it_waits_for_a_node_that_does_not_respond() {
@@ -23,7 +20,7 @@ fn write_says_once_why_it_waits_for_a_node_that_does_not_respond() {
 
     // The command waits for each answer, so its output is complete until the connection is dropped.
     let notices_before_attempt = [(); 4].map(|()| {
-        let _connection = wait::until("the next attempt", TIMEOUT, || listener.accept().ok());
+        let _connection = wait::until("the next attempt", || listener.accept().ok());
         let output = fs::read_to_string(&log).unwrap();
         output.matches("does not respond").count()
     });

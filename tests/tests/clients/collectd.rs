@@ -1,14 +1,12 @@
 //! collectd: its plugins network and write_influxdb_udp.
 
 use std::fs;
-use std::process::Command;
 use std::time::{Duration, SystemTime};
 
 use process_tests::tools::ChildGuard;
-use process_tests::{Node, Sandbox, tools, wait};
+use process_tests::{Node, Sandbox, environment, tools, wait};
 use serde_json::{Value, json};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
 /// The size of the only file in the directory that the plugin filecount measures.
 const FILE_BYTES: usize = 1234;
 
@@ -25,7 +23,7 @@ fn start_collectd(sandbox: &Sandbox, host: &str, plugins: &str) -> ChildGuard {
         file("pid"),
     );
     fs::write(file("conf"), text).expect("collectd's configuration");
-    let mut command = Command::new(program);
+    let mut command = environment::command(program);
     tools::start(command.arg("-f").arg("-C").arg(file("conf")), &file("log"))
 }
 
@@ -67,7 +65,7 @@ impl Listener {
 
     /// Waits for a result, and returns its first row.
     fn first_row(&self, statement: &str) -> Vec<Value> {
-        wait::until(statement, TIMEOUT, || {
+        wait::until(statement, || {
             let reply = self.node.client().try_query("collectd", statement).ok()?;
             let row = &reply.json()["results"][0]["series"][0]["values"][0];
             row.as_array().cloned()
@@ -92,7 +90,7 @@ impl Listener {
     }
 
     fn wait_for_rejection(&self) {
-        wait::until("a rejection in SHOW STATS", TIMEOUT, || {
+        wait::until("a rejection in SHOW STATS", || {
             (self.statistic("pointsParseFail") > 0).then_some(())
         });
     }
@@ -130,7 +128,7 @@ fn network_plugin_is_rejected_with_a_wrong_password_or_a_low_level() {
         let _sender = listener.start_sender("refused", level, password);
         listener.wait_for_rejection();
         assert_eq!(listener.statistic("pointsRx"), 0, "{level} at {required}");
-        let log = wait::until("the reason in the log", TIMEOUT, || {
+        let log = wait::until("the reason in the log", || {
             Some(listener.sandbox.log()).filter(|log| log.contains(reason))
         });
         assert!(!log.contains("s3cret"), "{log}");
@@ -163,7 +161,7 @@ fn udp_plugin_writes_points() {
         "LoadPlugin write_influxdb_udp\n<Plugin write_influxdb_udp>\n  Server \"{host}\" \"{port}\"\n</Plugin>\n"
     );
     let _running = start_collectd(&sandbox, "a host", &plugin);
-    let series = wait::until("values of collectd", TIMEOUT, || {
+    let series = wait::until("values of collectd", || {
         let reply = node.client().try_query("collectd", "SHOW SERIES").ok()?;
         let series = reply.json()["results"][0]["series"][0]["values"].clone();
         series.as_array().filter(|series| series.len() > 2).cloned()

@@ -1,13 +1,12 @@
 //! `curl` in scripts and cron jobs.
 
 use std::fs;
-use std::process::Command;
 
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, environment, tools};
 
 fn curl(arguments: &[&str]) -> String {
     tools::run(
-        Command::new("curl")
+        environment::command("curl")
             .args(["--silent", "--show-error", "--fail-with-body"])
             .args(arguments),
     )

@@ -1,8 +1,6 @@
 //! Home Assistant, whose integration is based on the Python libraries.
 
-use std::process::Command;
-
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, environment, tools};
 
 use crate::replay::{assert_written, send};
 use crate::script_path;
@@ -14,7 +12,7 @@ fn integration_can_connect_write_and_read() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE home_assistant");
-    let mut command = Command::new(python);
+    let mut command = environment::command(python);
     let output = tools::run(command.args([script_path("home_assistant.py").as_str(), node.port()]));
     assert!(output.ends_with("all good\n"), "{output}");
     // Restart to flush the points, because measurement names such as `°C` become part of file names.

@@ -1,13 +1,12 @@
 //! The `influx` command-line client of InfluxDB 1.x.
 
 use std::fs;
-use std::process::Command;
 
-use process_tests::{Node, Sandbox, tools};
+use process_tests::{Node, Sandbox, environment, tools};
 use serde_json::json;
 
 fn influx(node: &Node, arguments: &[&str]) -> String {
-    let mut command = Command::new(tools::influx());
+    let mut command = environment::command(tools::influx());
     command
         .args(["-host", "127.0.0.1", "-port", node.port()])
         .args(arguments);

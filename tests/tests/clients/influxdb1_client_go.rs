@@ -1,8 +1,6 @@
 //! The Go library `influxdb1-client`, on which many exporters are based.
 
-use std::process::Command;
-
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, environment, tools};
 
 use crate::script_path;
 
@@ -11,6 +9,6 @@ fn library_smoke_test_passes() {
     let program = tools::build_go(&script_path("influxdb1_client.go"));
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let output = tools::run(Command::new(program).arg(node.url()));
+    let output = tools::run(environment::command(program).arg(node.url()));
     assert!(output.ends_with("all good\n"), "{output}");
 }

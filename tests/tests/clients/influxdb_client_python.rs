@@ -1,8 +1,6 @@
 //! The Python library `influxdb-client` of InfluxDB 2.x, with tokens and in its compatibility mode for 1.8.
 
-use std::process::Command;
-
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, environment, tools};
 
 use crate::{run_against_empty_node, script_path};
 
@@ -13,7 +11,7 @@ fn library_can_write_delete_and_query_with_parameters() {
     let node = sandbox.start();
     node.client()
         .run("CREATE DATABASE v2; CREATE RETENTION POLICY week ON v2 DURATION 5200w REPLICATION 1");
-    let mut command = Command::new(python);
+    let mut command = environment::command(python);
     let output = tools::run(command.args([
         script_path("influxdb_client_python.py").as_str(),
         node.url(),
@@ -30,7 +28,10 @@ fn library_can_write_delete_and_query_with_parameters() {
 #[test]
 fn library_sets_up_creates_buckets_and_tokens_writes_and_deletes() {
     let python = tools::python("clients");
-    run_against_empty_node(&mut Command::new(python), "influxdb_client_tokens.py");
+    run_against_empty_node(
+        &mut environment::command(python),
+        "influxdb_client_tokens.py",
+    );
 }
 
 #[test]
@@ -44,7 +45,7 @@ fn advice_mends_three_mistakes_of_each_python_client_and_of_a_udp_sender() {
     let node = sandbox.start();
 
     let output = tools::run(
-        Command::new(tools::python("clients"))
+        environment::command(tools::python("clients"))
             .arg(script_path("misconfigured_clients.py"))
             .args([node.url(), &sandbox.udp_address()]),
     );

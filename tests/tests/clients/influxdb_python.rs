@@ -1,8 +1,6 @@
 //! The Python library `influxdb`.
 
-use std::process::Command;
-
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, environment, tools};
 
 use crate::script_path;
 
@@ -12,7 +10,8 @@ fn library_smoke_test_passes() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let output = tools::run(
-        Command::new(python).args([script_path("influxdb_python.py").as_str(), node.port()]),
+        environment::command(python)
+            .args([script_path("influxdb_python.py").as_str(), node.port()]),
     );
     assert!(output.ends_with("all good\n"), "{output}");
 }

@@ -1,14 +1,10 @@
 //! Prometheus with this server as remote storage.
 
 use std::fs;
-use std::process::Command;
-use std::time::Duration;
 
 use process_tests::client::url_encode;
-use process_tests::{Client, Sandbox, tools, wait};
+use process_tests::{Client, Sandbox, environment, tools, wait};
 use serde_json::json;
-
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn prometheus_can_use_remote_write_and_remote_read() {
@@ -37,7 +33,7 @@ fn prometheus_can_use_remote_write_and_remote_read() {
     );
     fs::write(&config, text).unwrap();
     let _running = tools::start(
-        Command::new(program)
+        environment::command(program)
             .arg(format!("--config.file={}", config.display()))
             .arg(format!(
                 "--storage.tsdb.path={}",
@@ -46,7 +42,7 @@ fn prometheus_can_use_remote_write_and_remote_read() {
             .arg(format!("--web.listen-address={address}")),
         &sandbox.path().join("prometheus.log"),
     );
-    let rows = wait::until("samples of Prometheus", TIMEOUT, || {
+    let rows = wait::until("samples of Prometheus", || {
         let rows = node.client().try_query(
             "prom",
             "SELECT value, job, instance FROM up WHERE job = 'self' LIMIT 1",
@@ -64,7 +60,7 @@ fn prometheus_can_use_remote_write_and_remote_read() {
         "/api/v1/query?query={}",
         url_encode("older{job=~\"else.*\"}")
     );
-    let value = wait::until("a response from Prometheus", TIMEOUT, || {
+    let value = wait::until("a response from Prometheus", || {
         let reply = prometheus.send("GET", &target, &[], ()).ok()?;
         let sample = reply.json()["data"]["result"][0]["value"][1].clone();
         sample.is_string().then_some(sample)
@@ -74,7 +70,7 @@ fn prometheus_can_use_remote_write_and_remote_read() {
     // When a target goes away, Prometheus ends each of its series with a stale marker.
     let wait_for_scrapes = |condition: &str| {
         let statement = format!("SELECT value FROM up WHERE job = 'ending' AND {condition}");
-        wait::until(condition, TIMEOUT, || {
+        wait::until(condition, || {
             (node.client().rows("prom", &statement).len() >= 3).then_some(())
         });
     };

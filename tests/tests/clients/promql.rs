@@ -9,14 +9,12 @@ mod rights;
 mod version_3;
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use process_tests::client::url_encode;
 use process_tests::protobuf::{bytes_field, snappy, varint};
 use process_tests::{Client, Node, Reply, Sandbox};
 use serde_json::Value;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const FORM: (&str, &str) = ("Content-Type", "application/x-www-form-urlencoded");
 /// The NaN by which Prometheus marks the end of a series.
 const STALE: f64 = f64::from_bits(0x7ff0_0000_0000_0002);

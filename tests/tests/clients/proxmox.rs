@@ -1,7 +1,6 @@
 //! Proxmox VE: its metric server over HTTP and UDP.
 
 use std::net::UdpSocket;
-use std::time::Duration;
 
 use process_tests::{Sandbox, wait};
 use serde_json::json;
@@ -49,7 +48,7 @@ fn metric_server_writes_over_udp() {
             .send_to(line.as_bytes(), sandbox.udp_address())
             .unwrap();
     }
-    let rows = wait::until("the points", Duration::from_secs(60), || {
+    let rows = wait::until("the points", || {
         let reply = node
             .client()
             .try_query("proxmox", "SELECT cpu FROM system, memory")

@@ -1,10 +1,7 @@
 //! vmctl, which migrates data from InfluxDB to VictoriaMetrics. Users must be able to migrate away too.
 
-use std::process::Command;
-use std::time::Duration;
-
 use process_tests::client::url_encode;
-use process_tests::{Client, Sandbox, tools, wait};
+use process_tests::{Client, Sandbox, environment, tools, wait};
 use serde_json::json;
 
 #[test]
@@ -26,7 +23,7 @@ fn vmctl_migrates_all_points() {
     node.client().write("leaving", &lines);
     let address = tools::free_address();
     let _running = tools::start(
-        Command::new(server)
+        environment::command(server)
             .arg(format!("-httpListenAddr={address}"))
             .arg(format!(
                 "-storageDataPath={}",
@@ -36,7 +33,7 @@ fn vmctl_migrates_all_points() {
         &sandbox.path().join("victoria-metrics.log"),
     );
     let victoria = Client::new(&format!("http://{address}"));
-    wait::until("VictoriaMetrics", Duration::from_secs(20), || {
+    wait::until("VictoriaMetrics", || {
         let health = victoria.send("GET", "/health", &[], ()).ok()?;
         (health.status == 200).then_some(())
     });
@@ -46,7 +43,7 @@ fn vmctl_migrates_all_points() {
         vmctl.display(),
         node.url()
     );
-    tools::run(Command::new("script").args([
+    tools::run(environment::command("script").args([
         "--quiet",
         "--return",
         "--command",
@@ -57,7 +54,7 @@ fn vmctl_migrates_all_points() {
         "/api/v1/export?match%5B%5D={}",
         url_encode("cpu_usage{host=\"h 1\"}")
     );
-    let exported = wait::until("the points", Duration::from_secs(20), || {
+    let exported = wait::until("the points", || {
         let reply = victoria.send("GET", &target, &[], ()).ok()?;
         (!reply.body.is_empty()).then(|| reply.json())
     });

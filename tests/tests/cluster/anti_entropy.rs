@@ -3,13 +3,12 @@
 use std::fs::{self, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::Duration;
 
 use process_tests::clock::FakeClock;
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT, STATE_DIRS, wipe};
+use process_tests::cluster::{ClusterNode, STATE_DIRS, wipe};
 use process_tests::random::SeededRng;
-use process_tests::{Cluster, WriterPool, setting, tools, wait};
+use process_tests::{Cluster, WriterPool, environment, setting, tools, wait};
 use serde_json::Value;
 
 fn has_count(count: u64) -> impl Fn(&Value) -> bool {
@@ -18,7 +17,7 @@ fn has_count(count: u64) -> impl Fn(&Value) -> bool {
 
 /// Configures a cluster whose nodes flush and run anti-entropy every second.
 fn eager_sync_cluster(count: usize) -> Cluster {
-    let mut cluster = Cluster::new(count);
+    let mut cluster = Cluster::new(count).with_elections();
     cluster.set("flush", "interval_secs", "1");
     cluster.set("cluster", "anti_entropy_interval_secs", "1");
     cluster
@@ -48,7 +47,7 @@ fn truncate_wals(cluster: &Cluster) {
             .collect();
         cluster.client(0).write("noise", &lines.join("\n"));
     }
-    wait::until("the WALs are truncated", RECOVERY_TIMEOUT, || {
+    wait::until("the WALs are truncated", || {
         let is_truncated = |(node, last_position): (&ClusterNode, &u64)| {
             let first = wal_info(node).map(|wal| wal["first"].as_u64());
             first.is_some_and(|first| first.is_none_or(|first| first > *last_position))
@@ -122,7 +121,7 @@ fn gap_without_hints_is_repaired_from_files() {
     // and the peer's cursor moves past them.
     let peer_metric =
         |cluster: &Cluster, name| cluster.nodes[0].peer_metric(name, &cluster.nodes[1]);
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let cursor = peer_metric(&cluster, "answered");
         assert!(cursor >= Some(100.0), "{cursor:?}");
     });
@@ -130,7 +129,7 @@ fn gap_without_hints_is_repaired_from_files() {
     cluster.nodes[1].start();
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(100));
     cluster.wait_in_sync(1);
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let gap_end = peer_metric(&cluster, "gap_end");
         assert!(gap_end >= Some(100.0), "{gap_end:?}");
     });
@@ -158,7 +157,7 @@ fn wiped_node_never_returns_partial_results() {
         if wipe_replicator {
             wiped.start_replicator();
         }
-        let response = wait::until("the node serves queries", RECOVERY_TIMEOUT, || {
+        let response = wait::until("the node serves queries", || {
             let reply = wiped.client().try_query("d", query).ok()?;
             let response = reply.json();
             // Before the node has the schema, the database does not exist there.
@@ -184,7 +183,7 @@ fn node_restored_from_snapshot_converges_with_peers() {
     cluster.nodes[2].kill();
     fs::create_dir(&snapshot_dir).unwrap();
     for subdir in STATE_DIRS {
-        let mut cp = Command::new("cp");
+        let mut cp = environment::command("cp");
         tools::run(cp.arg("-a").arg(home.join(subdir)).arg(&snapshot_dir));
     }
     cluster.nodes[2].start();
@@ -211,7 +210,7 @@ fn node_restored_from_snapshot_converges_with_peers() {
 /// The node must recover even though no later write reveals to its peer that data is missing.
 #[test]
 fn node_that_lost_only_wal_recovers_from_peer() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     cluster.set("cluster", "anti_entropy_enabled", "false");
     cluster.set("flush", "interval_secs", "3600");
     let mut cluster = cluster.start_all();
@@ -245,7 +244,7 @@ fn lost_file_and_flipped_bit_are_repaired() {
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(20_000));
     let expected = cluster.client(0).query("d", query);
     for node in &cluster.nodes {
-        wait::until("the points are in a file", RECOVERY_TIMEOUT, || {
+        wait::until("the points are in a file", || {
             let files = node.sandbox.data_files(".parquet");
             (!files.is_empty()).then_some(())
         });
@@ -307,7 +306,7 @@ fn tombstones_are_purged_without_resurrecting_points() {
     cluster.nodes.iter_mut().for_each(ClusterNode::kill);
     clocks.iter().for_each(|clock| clock.set(60));
     let mut cluster = cluster.start_all();
-    wait::until("all tombstones are purged", RECOVERY_TIMEOUT * 3, || {
+    wait::until("all tombstones are purged", || {
         cluster.client(0).write("d", "n v=1");
         std::thread::sleep(Duration::from_millis(200));
         (0..3).all(|index| is_purged(&cluster, index)).then_some(())

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::{Cluster, wait};
 
 use crate::assert_mentions;
@@ -11,7 +11,6 @@ use crate::assert_mentions;
 #[test]
 fn cluster_takes_schema_of_first_standalone_node_and_excludes_the_second() {
     let mut cluster = Cluster::new(3);
-    cluster.avoid_elections();
     // If the third node were to start an election, it must do so while the test is watching.
     cluster.nodes[2]
         .sandbox
@@ -37,7 +36,7 @@ fn cluster_takes_schema_of_first_standalone_node_and_excludes_the_second() {
     cluster.wait_for_count("SELECT count(v) FROM new", 2);
     // It also fetches the first node's older data.
     cluster.wait_for_count("SELECT count(v) FROM old", 1);
-    let term = wait::until("nothing is missing", RECOVERY_TIMEOUT, || {
+    let term = wait::until("nothing is missing", || {
         let members = &cluster.nodes[..2];
         let has_no_gaps = |node: &ClusterNode| node.replicator_metric("gaps") == Some(0.0);
         let term = members[0].replicator_metric("raft_term");
@@ -45,7 +44,7 @@ fn cluster_takes_schema_of_first_standalone_node_and_excludes_the_second() {
     });
     // The third node must not join, because joining would make it lose its data.
     cluster.nodes[2].start();
-    wait::until("the node logs why it cannot join", RECOVERY_TIMEOUT, || {
+    wait::until("the node logs why it cannot join", || {
         let log = cluster.nodes[2].replicator_log();
         log.contains("already belongs to a cluster").then_some(())
     });
@@ -82,7 +81,7 @@ fn cluster_takes_schema_of_first_standalone_node_and_excludes_the_second() {
 /// the cluster's.
 #[test]
 fn member_in_standalone_mode_accepts_writes_but_not_ddl() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3).with_elections().start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=1 1");
     cluster.wait_for_count("SELECT count(v) FROM m", 1);
@@ -105,7 +104,7 @@ fn member_in_standalone_mode_accepts_writes_but_not_ddl() {
 }
 
 fn wait_for_members(cluster: &Cluster, count: usize) {
-    wait::until("the expected member count", RECOVERY_TIMEOUT, || {
+    wait::until("the expected member count", || {
         let running = cluster.nodes.iter().filter(|node| node.is_running());
         let mut counts = running.map(|node| node.replicator_metric("raft_members"));
         counts
@@ -116,7 +115,7 @@ fn wait_for_members(cluster: &Cluster, count: usize) {
 
 #[test]
 fn members_can_be_added_removed_and_readded() {
-    let mut cluster = Cluster::new(4);
+    let mut cluster = Cluster::new(4).with_elections();
     let addresses: Vec<String> = cluster
         .nodes
         .iter()
@@ -149,7 +148,7 @@ fn members_can_be_added_removed_and_readded() {
 
     // The removed node may not rejoin while it has its old data. It refuses writes, which would reach no other node.
     cluster.nodes[2].start();
-    wait::until("its writes are refused", RECOVERY_TIMEOUT, || {
+    wait::until("its writes are refused", || {
         let reply = cluster
             .client(2)
             .send("POST", "/write?db=d", &[], "m v=2 2")
@@ -167,7 +166,7 @@ fn members_can_be_added_removed_and_readded() {
 
     let leader = cluster.leader();
     cluster.nodes[leader].run("cluster drain");
-    wait::until("another node leads", RECOVERY_TIMEOUT, || {
+    wait::until("another node leads", || {
         (cluster.leader() != leader).then_some(())
     });
 }
@@ -176,12 +175,12 @@ fn members_can_be_added_removed_and_readded() {
 /// leadership back.
 #[test]
 fn drained_leader_does_not_regain_leadership() {
-    let mut cluster = Cluster::start(4);
+    let mut cluster = Cluster::new(4).with_elections().start_all();
     cluster.create_database("d");
     for is_last_round in [false, true] {
         let leader = cluster.leader();
         cluster.nodes[leader].run("cluster drain");
-        wait::until("another node leads", RECOVERY_TIMEOUT, || {
+        wait::until("another node leads", || {
             (cluster.leader() != leader).then_some(())
         });
         if is_last_round {
@@ -203,7 +202,7 @@ fn drained_leader_does_not_regain_leadership() {
 
 #[test]
 fn force_new_cluster_recovers_from_last_node() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3).with_elections().start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=1 1");
     cluster.wait_for_count("SELECT count(v) FROM m", 1);

@@ -1,14 +1,13 @@
 //! Nodes whose clocks jump or are wrong from the start. The later write must win nevertheless.
 
 use process_tests::clock::FakeClock;
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, wait};
 
 use crate::assert_mentions;
 
 /// Three nodes, the third of which has its own clock.
 fn cluster_with_fake_clock() -> (Cluster, FakeClock) {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     let clock = FakeClock::install(&mut cluster.nodes[2].sandbox);
     (cluster, clock)
 }
@@ -29,14 +28,14 @@ fn read_value(cluster: &Cluster, index: usize) -> Option<i64> {
 /// Writes a value through the third node, and then another one through the first.
 fn assert_later_write_wins(cluster: &Cluster, round: i64) {
     cluster.client(2).write("d", &format!("g v={round}i 1000"));
-    wait::until("the value is everywhere", RECOVERY_TIMEOUT, || {
+    wait::until("the value is everywhere", || {
         let has_value = |index| read_value(cluster, index) == Some(round);
         (0..3).all(has_value).then_some(())
     });
     cluster
         .client(0)
         .write("d", &format!("g v={}i 1000", round + 1));
-    wait::until("the later value is everywhere", RECOVERY_TIMEOUT, || {
+    wait::until("the later value is everywhere", || {
         let has_value = |index| read_value(cluster, index) == Some(round + 1);
         (0..3).all(has_value).then_some(())
     });
@@ -49,7 +48,7 @@ fn later_write_wins_after_clock_jump() {
     cluster.create_database("d");
     for (shift, round) in [(3600, 10), (-3600, 20), (0, 30)] {
         clock.set(shift);
-        wait::until("the clock has jumped", RECOVERY_TIMEOUT, || {
+        wait::until("the clock has jumped", || {
             (clock_offset_ms(&cluster)?.abs_diff(shift * 1000) < 60_000).then_some(())
         });
         assert_later_write_wins(&cluster, round);
@@ -58,7 +57,7 @@ fn later_write_wins_after_clock_jump() {
     }
     cluster.change_schema(2, "d", "DELETE FROM g");
     for index in 0..3 {
-        wait::until("the delete is applied", RECOVERY_TIMEOUT, || {
+        wait::until("the delete is applied", || {
             read_value(&cluster, index).is_none().then_some(())
         });
     }
@@ -76,7 +75,7 @@ fn later_write_wins_after_start_with_skewed_clock() {
         // Write immediately, before the node has compared its clock with its peers.
         assert_later_write_wins(&cluster, round);
     }
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         assert_mentions(&cluster.client(2).get("/health").text(), "clock");
     });
 }

@@ -1,6 +1,5 @@
 //! Steps of corrections in a cluster, which need the writes of all members.
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, Reply, wait};
 use serde_json::{Value, json};
 
@@ -24,7 +23,7 @@ fn send_step(cluster: &Cluster, index: usize, times: &[u64], new: &Value) -> Rep
 
 /// Waits, as a client does after status 503, until the members have heard from each other.
 fn run_step(cluster: &Cluster, index: usize, times: &[u64], new: &Value) -> Value {
-    let reply = wait::until("the step runs", RECOVERY_TIMEOUT, || {
+    let reply = wait::until("the step runs", || {
         Some(send_step(cluster, index, times, new)).filter(|reply| reply.status != 503)
     });
     assert_eq!(reply.status, 200, "{}", reply.text());
@@ -34,7 +33,7 @@ fn run_step(cluster: &Cluster, index: usize, times: &[u64], new: &Value) -> Valu
 #[test]
 fn step_waits_for_an_undelivered_overwrite_and_its_result_reaches_a_wiped_member_and_survives_the_purge()
  {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("cluster", "anti_entropy_interval_secs", "1");
     let mut cluster = start_with_points(cluster);
@@ -71,7 +70,7 @@ fn step_waits_for_an_undelivered_overwrite_and_its_result_reaches_a_wiped_member
 
     if process_tests::setting::size(false, true) {
         // The leader purges tombstones after sixty intervals of anti-entropy.
-        wait::until("no tombstone is left", 3 * RECOVERY_TIMEOUT, || {
+        wait::until("no tombstone is left", || {
             let mut nodes = cluster.nodes.iter();
             nodes
                 .all(|node| {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::random::{SeededRng, seed};
 use process_tests::{Cluster, wait};
 
@@ -58,7 +58,7 @@ pub fn start_with_history(builds: [Option<PathBuf>; 2]) -> Cluster {
     }
 
     cluster.nodes[0].run("compact --wait");
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let files = cluster.nodes[0].sandbox.data_files(".parquet");
         assert_eq!(files.len(), SMALL_TABLES + 1);
     });
@@ -71,7 +71,7 @@ pub fn add_second_node(cluster: &mut Cluster) {
     let command = format!("cluster add-node 2 {}", cluster.nodes[1].address);
     cluster.nodes[0].run(&command);
 
-    wait::until("the end of the sync", SYNC_TIMEOUT, || {
+    wait::until_within("the end of the sync", SYNC_TIMEOUT, || {
         (cluster.nodes[1].member_state() == "member").then_some(())
     });
 }
@@ -102,7 +102,7 @@ fn new_node_gets_a_file_of_many_days_in_few_readings_and_entries() {
     // The source also replicates the writes that its WAL still has, which are no part of the sync. It counts each a moment
     // after the new node has stored it.
     let [source, copy] = [&cluster.nodes[0], &cluster.nodes[1]];
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let replicated = source.peer_metric("entries_total", copy).unwrap();
         let entries = metric(copy, "wal_last_sequence") - replicated;
         assert!(entries < (SMALL_TABLES + 20) as f64, "{entries} entries");
@@ -131,16 +131,12 @@ fn deletes_that_match_no_series_of_a_file_do_not_make_a_node_read_it_again() {
 }
 
 fn peak_mebibytes(node: &ClusterNode) -> u64 {
-    let pid = node.database.as_ref().unwrap().pid();
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let line = status.lines().find(|line| line.starts_with("VmHWM:"));
-    let kibibytes = line.unwrap().split_whitespace().nth(1).unwrap();
-    kibibytes.parse::<u64>().unwrap() >> 10
+    node.database.as_ref().unwrap().peak_mib()
 }
 
 #[test]
 fn source_of_a_sync_never_has_a_whole_page_of_long_texts_in_memory() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     cluster.set_peers(&[0]);
     cluster.nodes[0].start();
     cluster.wait_until_settled();

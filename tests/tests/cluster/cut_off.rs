@@ -1,6 +1,5 @@
 //! A healthy cluster raises no false alarm, and a node that is cut off can say that it is stale.
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, Sandbox, wait};
 
 use crate::{COUNT, assert_mentions, points, start_with_points};
@@ -10,7 +9,7 @@ fn status_shows_versions_and_finds_nodes_without_points_equal() {
     let cluster = Cluster::start(2);
     cluster.create_database_via(0, "d");
     cluster.wait_in_sync(0);
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let status = cluster.nodes[0].run("cluster status");
         let rows = status.lines().filter(|line| line.contains("active"));
         let versions: Vec<&str> = rows
@@ -44,10 +43,10 @@ fn status_does_not_wait_for_a_single_node_or_with_a_wrong_password() {
 
 #[test]
 fn node_without_a_majority_stays_available_and_admits_that_it_may_be_stale() {
-    let mut cluster = start_with_points(Cluster::new(2));
+    let mut cluster = start_with_points(Cluster::new(2).with_elections());
     let ready = |cluster: &Cluster, query: &str| cluster.client(0).get(&format!("/ready?{query}"));
     let wait_for_status = |cluster: &Cluster, query: &str, status: u16| {
-        wait::until(query, RECOVERY_TIMEOUT, || {
+        wait::until(query, || {
             Some(ready(cluster, query)).filter(|reply| reply.status == status)
         })
     };
@@ -63,22 +62,20 @@ fn node_without_a_majority_stays_available_and_admits_that_it_may_be_stale() {
         stderr
     };
     wait_for_status(&cluster, "max_lag=0s", 200);
-    wait::eventually(RECOVERY_TIMEOUT, || {
-        assert_eq!(backup_warnings(&cluster), "")
-    });
+    wait::eventually(|| assert_eq!(backup_warnings(&cluster), ""));
     for invalid in ["max_lag=30", "max_lag=-1s", "max_lag=soon"] {
         assert_eq!(ready(&cluster, invalid).status, 400, "{invalid}");
     }
 
     cluster.nodes[1].kill();
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let reply = ready(&cluster, "max_lag=1s");
         assert_eq!(reply.status, 503);
         assert_mentions(&reply.text(), "cut off");
     });
     assert_eq!(ready(&cluster, "max_lag=1h").status, 200);
     assert_eq!(ready(&cluster, "").status, 200);
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         assert_mentions(&backup_warnings(&cluster), "may be stale");
     });
     cluster.client(0).write("d", &points(100..101));

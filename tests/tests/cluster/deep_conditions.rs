@@ -1,12 +1,12 @@
 //! The condition of a delete is read again from Raft, the catalog, backups and the S3 manifest, however it is nested.
 
 use std::collections::BTreeSet;
-use std::process::Command;
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::mirror::MirrorObjects;
 use process_tests::random::{SeededRng, seed};
-use process_tests::{Client, Cluster, Reply, S3Service, Sandbox, tests_path, tools, wait};
+use process_tests::{
+    Client, Cluster, Reply, S3Service, Sandbox, environment, tests_path, tools, wait,
+};
 use serde_json::{Value, json};
 
 use crate::{COUNT, assert_mentions};
@@ -124,7 +124,7 @@ fn start_backup(client: &Client) -> Reply {
 }
 
 fn cluster_that_keeps_tombstones(count: usize) -> Cluster {
-    let mut cluster = Cluster::new(count);
+    let mut cluster = Cluster::new(count).with_elections();
     cluster.set("cluster", "anti_entropy_enabled", "false");
     cluster.set("compaction", "enabled", "false");
     cluster
@@ -170,9 +170,7 @@ fn every_accepted_condition_keeps_its_form_and_meaning_in_all_encodings() {
     assert_deleted(cluster.client(0), "d", &conditions);
 
     let mirror = MirrorObjects::new(&service, 1);
-    wait::eventually(RECOVERY_TIMEOUT, || {
-        assert_stored(&mirror.manifest(), &conditions)
-    });
+    wait::eventually(|| assert_stored(&mirror.manifest(), &conditions));
 
     let node = &mut cluster.nodes[0];
     node.kill();
@@ -214,7 +212,7 @@ fn deepest_delete_of_an_earlier_build_survives_a_start_a_backup_and_a_snapshot()
     let mut cluster = cluster_that_keeps_tombstones(2);
     let fixture = tests_path("../hyperbytedb/crates/storage/storage/tests/fixtures/deep-delete/.");
     tools::run(
-        Command::new("cp")
+        environment::command("cp")
             .arg("-r")
             .arg(fixture)
             .arg(cluster.nodes[0].sandbox.path()),

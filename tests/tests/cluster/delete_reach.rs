@@ -31,7 +31,7 @@ fn shard_ids(client: &Client) -> Vec<u64> {
 
 #[test]
 fn shard_id_means_the_same_points_on_another_node_and_after_a_restart() {
-    let mut cluster = Cluster::start(2);
+    let mut cluster = Cluster::new(2).with_elections().start_all();
     cluster.change_schema(0, "", CREATE);
     write_days(cluster.client(0), &[3]);
     let newest = shard_ids(cluster.client(0))[0];
@@ -96,7 +96,7 @@ fn node_that_lacks_points_refuses_only_the_deletes_that_depend_on_them() {
     // The replicator is stopped, so that it repairs nothing. A delete that the node accepts fails only there.
     const ACCEPTED: &str = "the replicator of this node does not respond";
 
-    let mut cluster = Cluster::new(1);
+    let mut cluster = Cluster::new(1).with_elections();
     cluster.set("cluster", "read_while_syncing", "true");
     let mut cluster = start_with_points(cluster);
     let node = &mut cluster.nodes[0];

@@ -1,6 +1,6 @@
 //! What `cluster status`, the errors and the logs say about a cluster that does not work.
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::snapshot::DiskSnapshot;
 use process_tests::{Cluster, wait};
 
@@ -13,7 +13,7 @@ fn status(node: &ClusterNode, options: &[&str]) -> (bool, String) {
 }
 
 fn wait_for_status(node: &ClusterNode, options: &[&str], words: &str) -> (bool, String) {
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let (has_passed, text) = status(node, options);
         assert_mentions(&text, words);
         (has_passed, text)
@@ -22,7 +22,7 @@ fn wait_for_status(node: &ClusterNode, options: &[&str], words: &str) -> (bool, 
 
 #[test]
 fn unreachable_database_port_is_explained_and_fails_wait_equal_until_it_is_fixed() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     let _held_port = crate::move_off_main_address(&mut cluster.nodes[1]);
     cluster.set_peers(&[0, 1]);
     let mut cluster = cluster.start_unsettled();
@@ -42,7 +42,7 @@ fn unreachable_database_port_is_explained_and_fails_wait_equal_until_it_is_fixed
     for node in &cluster.nodes {
         let (has_passed, text) = status(node, &["--wait-equal", "60"]);
         assert!(has_passed, "{text}");
-        wait::eventually(RECOVERY_TIMEOUT, || {
+        wait::eventually(|| {
             let (_, text) = status(node, &[]);
             assert!(!text.contains('!'), "{text}");
         });
@@ -51,7 +51,7 @@ fn unreachable_database_port_is_explained_and_fails_wait_equal_until_it_is_fixed
 
 #[test]
 fn node_without_replicator_says_to_start_it_and_what_works_meanwhile() {
-    let mut cluster = Cluster::new(1);
+    let mut cluster = Cluster::new(1).with_elections();
     let node = &mut cluster.nodes[0];
     node.start_database();
     let client = node.client();
@@ -64,7 +64,7 @@ fn node_without_replicator_says_to_start_it_and_what_works_meanwhile() {
         assert_mentions(&text, "start hyperbytedb-replicator");
         assert!(!text.contains("still work"), "{text}");
     }
-    wait::until("the log says it", RECOVERY_TIMEOUT, || {
+    wait::until("the log says it", || {
         let log = node.sandbox.log();
         log.contains("start hyperbytedb-replicator").then_some(())
     });
@@ -91,7 +91,7 @@ fn write_everywhere(cluster: &Cluster, numbers: std::ops::Range<u64>) {
     let writers = cluster.nodes.iter().cycle();
     for node in writers.take(WRITES_PER_NODE * cluster.nodes.len()) {
         let lines = points(numbers.clone());
-        wait::until("all nodes have the write", RECOVERY_TIMEOUT, || {
+        wait::until("all nodes have the write", || {
             let target = "/write?db=d&consistency=all";
             let reply = node
                 .client()
@@ -105,7 +105,7 @@ fn write_everywhere(cluster: &Cluster, numbers: std::ops::Range<u64>) {
 /// Checks the advice on every node, and follows it.
 fn rebuild_as_advised(cluster: &mut Cluster, newest: usize, count: u64) {
     for node in &cluster.nodes {
-        wait::eventually(RECOVERY_TIMEOUT, || {
+        wait::eventually(|| {
             let (_, text) = status(node, &[]);
             assert_mentions(
                 &text,
@@ -129,7 +129,7 @@ fn rebuild_as_advised(cluster: &mut Cluster, newest: usize, count: u64) {
     cluster.create_database_via(newest, "rebuilt");
     cluster.wait_for_count(COUNT, count);
     for node in &cluster.nodes {
-        wait::eventually(RECOVERY_TIMEOUT, || {
+        wait::eventually(|| {
             let (_, text) = status(node, &[]);
             assert_mentions(&text, "is the leader");
             assert!(!text.contains("force-new-cluster"), "{text}");
@@ -139,7 +139,7 @@ fn rebuild_as_advised(cluster: &mut Cluster, newest: usize, count: u64) {
 
 #[test]
 fn reset_of_one_node_of_two_is_explained_on_both() {
-    let mut cluster = start_with_points(Cluster::new(2));
+    let mut cluster = start_with_points(Cluster::new(2).with_elections());
     let snapshot = take_snapshot(&mut cluster, 1);
     write_everywhere(&cluster, 100..110);
 
@@ -151,7 +151,7 @@ fn reset_of_one_node_of_two_is_explained_on_both() {
 
 #[test]
 fn reset_of_all_nodes_to_different_times_is_explained_on_all() {
-    let mut cluster = start_with_points(Cluster::new(3));
+    let mut cluster = start_with_points(Cluster::new(3).with_elections());
     let mut snapshots = Vec::new();
     for (index, first) in [(0, 100), (1, 110), (2, 120)] {
         write_everywhere(&cluster, first..first + 10);
@@ -171,7 +171,6 @@ fn stopped_peer_is_logged_once_and_is_no_reason_to_rebuild() {
     let mut cluster = Cluster::new(3);
     cluster.set("cluster", "anti_entropy_interval_secs", "1");
     cluster.set("cluster", "heartbeat_interval_secs", "1");
-    cluster.avoid_elections();
     let mut cluster = start_with_points(cluster);
     let leader = cluster.leader();
     let stopped = (leader + 1) % 3;
@@ -184,7 +183,7 @@ fn stopped_peer_is_logged_once_and_is_no_reason_to_rebuild() {
     assert!(!text.contains("force-new-cluster"), "{text}");
 
     // The console shows this list.
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let status = leader.run("cluster status");
         let printed: Vec<&str> = status
             .lines()
@@ -199,7 +198,7 @@ fn stopped_peer_is_logged_once_and_is_no_reason_to_rebuild() {
         let lines = log.lines().filter(|line| line.contains(address));
         lines.filter(|line| line.contains(words)).count()
     };
-    let log = wait::until("the outage is logged", RECOVERY_TIMEOUT, || {
+    let log = wait::until("the outage is logged", || {
         let log = leader.replicator_log().split_off(log_offset);
         (count_lines(&log, "a peer does not respond") > 0).then_some(log)
     });
@@ -210,7 +209,7 @@ fn stopped_peer_is_logged_once_and_is_no_reason_to_rebuild() {
 
 #[test]
 fn status_of_a_new_node_names_the_error_of_its_sync_until_that_succeeds() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     cluster.set_peers(&[0]);
     cluster.nodes[0].start();
     cluster.wait_until_settled();

@@ -1,7 +1,5 @@
 //! `ALTER MEASUREMENT … DROP FIELD`, on one node and in a cluster.
 
-use std::time::Duration;
-
 use process_tests::{Client, Cluster, Sandbox, wait};
 use serde_json::{Value, json};
 
@@ -21,7 +19,7 @@ fn dropped_field_is_hidden_and_type_is_released() {
     let client = node.client();
     client.run("CREATE DATABASE d");
     client.write("d", "m,h=a f=1,g=1i 1\nm,h=a f=2 2\nm,h=b f=3 3");
-    wait::until("all points are in a file", Duration::from_secs(30), || {
+    wait::until("all points are in a file", || {
         let text = client.get("/metrics").text();
         let is_flushed = text.contains("\nhyperbytedb_parquet_files 1\n");
         (is_flushed && text.contains("\nhyperbytedb_memtable_bytes 0\n")).then_some(())
@@ -83,7 +81,7 @@ fn drop_field_rejects_unknown_names() {
 /// disconnected bring the field back.
 #[test]
 fn disconnected_node_does_not_resurrect_dropped_field() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("flush", "interval_secs", "1");
     cluster.set("cluster", "anti_entropy_interval_secs", "1");
     let mut cluster = cluster.start_all();

@@ -182,7 +182,7 @@ fn no_write_or_delete_is_lost_under_random_faults_as_root() {
     let network = Network::new(NODES);
     let seed = seed();
     let mut rng = SeededRng::new(seed);
-    let mut cluster = Cluster::on_hosts(&network);
+    let mut cluster = Cluster::on_hosts(&network).with_elections();
     cluster.set("flush", "interval_secs", "1");
     cluster.set("cluster", "anti_entropy_interval_secs", "2");
     let directory = tempfile::tempdir().unwrap();

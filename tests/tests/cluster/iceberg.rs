@@ -1,14 +1,10 @@
 //! The leader keeps the Iceberg tables current, and the next leader takes over.
 
-use std::process::Command;
-use std::time::Duration;
 use std::{fs, thread};
 
 use process_tests::node::quote_path;
-use process_tests::{Client, Cluster, tools, wait};
+use process_tests::{Client, Cluster, environment, tools, wait};
 use serde_json::Value;
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn status(cluster: &Cluster, index: usize) -> Value {
     cluster.client(index).get("/api/v1/iceberg").json()
@@ -27,7 +23,7 @@ fn row_count(cluster: &Cluster, index: usize) -> Option<u64> {
 
 /// Waits until a node sees the rows, and knows that the leader has exported. Returns the leader's index.
 fn wait_for_export(cluster: &Cluster, index: usize, rows: u64) -> usize {
-    wait::until("the leader has exported the rows", TIMEOUT, || {
+    wait::until("the leader has exported the rows", || {
         let is_exported = row_count(cluster, index) == Some(rows);
         let status = status(cluster, index);
         let exporter = status["exporter_node_id"].as_u64()?;
@@ -42,7 +38,6 @@ fn only_the_leader_exports_and_another_node_takes_over_when_it_is_killed() {
     let mut cluster = Cluster::new(3);
     cluster.set("iceberg", "location", &quote_path(location.path()));
     cluster.set("iceberg", "interval", "'300ms'");
-    cluster.avoid_elections();
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=1 1000\nm v=2 2000");
@@ -50,7 +45,7 @@ fn only_the_leader_exports_and_another_node_takes_over_when_it_is_killed() {
 
     let follower = (first + 1) % 3;
     assert_eq!(wait_for_export(&cluster, follower, 2), first);
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         assert_eq!(status(&cluster, follower)["last_run"], Value::Null);
     });
     let client = cluster.client(follower);
@@ -63,7 +58,7 @@ fn only_the_leader_exports_and_another_node_takes_over_when_it_is_killed() {
     assert!(status(&cluster, follower)["lag_seconds"].is_number());
     cluster.client(follower).write("d", "m v=3");
     // The rows are read from the location at once. The follower's leader and last success are each up to a second old.
-    wait::until("the follower names the new exporter", TIMEOUT, || {
+    wait::until("the follower names the new exporter", || {
         (wait_for_export(&cluster, follower, 3) != first).then_some(())
     });
 }
@@ -71,35 +66,35 @@ fn only_the_leader_exports_and_another_node_takes_over_when_it_is_killed() {
 #[test]
 fn export_is_cancelled_when_the_leader_loses_its_lease() {
     let location = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::new(1);
+    let mut cluster = Cluster::new(1).with_elections();
     cluster.set("iceberg", "location", &quote_path(location.path()));
     cluster.set("iceberg", "interval", "'0s'");
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=1");
-    wait::until("the node holds the lease", TIMEOUT, || {
+    wait::until("the node holds the lease", || {
         (status(&cluster, 0)["exporter_node_id"] == 1).then_some(())
     });
     // The export begins by reading this file, so it waits until the pipe is written.
     let pipe = location.path().join("_last_export.json");
-    tools::run(Command::new("mkfifo").arg(&pipe));
+    tools::run(environment::command("mkfifo").arg(&pipe));
     let client = Client::new(cluster.client(0).url());
     let request = thread::spawn(move || client.send("POST", "/api/v1/iceberg", &[], "").unwrap());
-    wait::until("the export starts", TIMEOUT, || {
+    wait::until("the export starts", || {
         status(&cluster, 0)["running_since"]
             .is_string()
             .then_some(())
     });
 
     cluster.nodes[0].kill_replicator();
-    wait::until("the lease expires", TIMEOUT, || {
+    wait::until("the lease expires", || {
         let log = cluster.nodes[0].sandbox.log();
         log.contains("cancelling the Iceberg export").then_some(())
     });
     fs::write(pipe, "").unwrap();
     assert_eq!(request.join().unwrap().status, 503);
     assert_eq!(status(&cluster, 0)["last_run"], Value::Null);
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         assert_eq!(status(&cluster, 0)["exporter_node_id"], Value::Null);
     });
     assert!(!location.path().join("d").exists());

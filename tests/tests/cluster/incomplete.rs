@@ -3,21 +3,21 @@
 use std::fs;
 use std::path::PathBuf;
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::{Cluster, DiskSnapshot, WriterPool, wait};
 
 use crate::{COUNT, READ_ALL, assert_mentions, is_healthy, points, start_with_points};
 
 /// Without routine comparisons, only what a node knows of can be repaired.
 fn cluster_without_routine(count: usize) -> Cluster {
-    let mut cluster = Cluster::new(count);
+    let mut cluster = Cluster::new(count).with_elections();
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("cluster", "anti_entropy_enabled", "false");
     cluster
 }
 
 fn wait_for_health(cluster: &Cluster) {
-    wait::until("all nodes pass /health", RECOVERY_TIMEOUT, || {
+    wait::until("all nodes pass /health", || {
         cluster.nodes.iter().all(is_healthy).then_some(())
     });
 }
@@ -68,7 +68,7 @@ fn returning_node_fetches_the_writes_of_a_silent_origin_while_their_hour_is_writ
     });
     cluster.nodes[1].start();
     cluster.wait_for_count(COUNT, 200);
-    wait::until("the gap is closed", RECOVERY_TIMEOUT, || {
+    wait::until("the gap is closed", || {
         is_healthy(&cluster.nodes[1]).then_some(())
     });
     drop(writers.stop());
@@ -85,7 +85,7 @@ fn corrupt_file_that_a_query_finds_is_repaired_before_the_good_copy_is_removed()
     damage_file(&cluster.nodes[0]);
     let reply = cluster.client(0).try_query("d", READ_ALL).unwrap();
     assert_mentions(&reply.text(), "error");
-    wait::until("the removal", RECOVERY_TIMEOUT, || {
+    wait::until("the removal", || {
         let output = cluster.nodes[0].command("cluster remove-node 2").output();
         output.unwrap().status.success().then_some(())
     });
@@ -105,7 +105,7 @@ fn cluster_that_has_lost_a_file() -> (Cluster, PathBuf, Vec<u8>) {
     let (path, intact) = damage_file(&cluster.nodes[0]);
     let cluster = cluster.start_unsettled();
     for node in &cluster.nodes {
-        wait::until("the loss is known", RECOVERY_TIMEOUT, || {
+        wait::until("the loss is known", || {
             let health = node.client().get("/health").text();
             (node.is_ready() && health.contains("has lost a file")).then_some(())
         });
@@ -152,7 +152,7 @@ fn accepting_a_loss_needs_all_members_and_keeps_the_other_points_of_its_time() {
 
     cluster.nodes[1].start();
     cluster.wait_for_leader();
-    let output = wait::until("the loss is accepted", RECOVERY_TIMEOUT, || {
+    let output = wait::until("the loss is accepted", || {
         let output = cluster.nodes[1].command(accept).output().unwrap();
         output.status.success().then_some(output.stdout)
     });

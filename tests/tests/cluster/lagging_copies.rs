@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use process_tests::client::url_encode;
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::export_marks::strip_marks;
 use process_tests::fault_proxy::{FaultProxy, LinkFaults};
 use process_tests::http_faults::HttpFaultProxy;
@@ -27,7 +26,7 @@ const SHORT_WAIT: u32 = 6;
 /// Starts three nodes with one query slot each and 100 points on one day. Returns the link over which points reach the
 /// last node. Schema changes and clients reach it directly.
 fn start_cluster(wait_secs: u32) -> (Cluster, Arc<FaultProxy>) {
-    start_with_link(Cluster::new(3), wait_secs)
+    start_with_link(Cluster::new(3).with_elections(), wait_secs)
 }
 
 fn start_with_link(mut cluster: Cluster, wait_secs: u32) -> (Cluster, Arc<FaultProxy>) {
@@ -77,7 +76,7 @@ fn while_copy_runs(client: &Client, target: &str, action: impl FnOnce(&Value)) -
     let statement = format!("SELECT * INTO {target} FROM m");
     thread::scope(|scope| {
         let copy = scope.spawn(|| results(client, &statement));
-        let row = wait::until("the copy is listed", RECOVERY_TIMEOUT, || {
+        let row = wait::until("the copy is listed", || {
             assert!(!copy.is_finished(), "the copy has not waited");
             client
                 .rows("", "SHOW QUERIES")
@@ -225,7 +224,7 @@ fn select_into_on_a_stale_node_or_beside_a_silent_member_copies_and_stops_the_dr
 fn select_into_fails_even_in_csv_if_the_member_with_the_missing_writes_falls_silent() {
     let (mut cluster, link) = start_cluster(SHORT_WAIT);
     write_late(&cluster, &link, &daily_points(1..4));
-    wait::until("the node knows that it lags", RECOVERY_TIMEOUT, || {
+    wait::until("the node knows that it lags", || {
         let reply = cluster.client(LAGGING).get("/ready?max_lag=1s");
         reply.text().contains("has yet to deliver").then_some(())
     });
@@ -272,8 +271,7 @@ fn consecutive_copies_share_one_wait_and_its_warning_until_another_statement() {
     const WAIT: Duration = Duration::from_secs(4);
     // A wait for each would outlast the client's patience.
     const COPIES: usize = 20;
-    let mut cluster = Cluster::new(3);
-    cluster.avoid_elections();
+    let cluster = Cluster::new(3);
     let (mut cluster, _link) = start_with_link(cluster, LONG_WAIT);
     // A leader without its database would cause an election.
     let leader = cluster.leader();
@@ -301,16 +299,22 @@ fn consecutive_copies_share_one_wait_and_its_warning_until_another_statement() {
 
 #[test]
 fn select_into_stops_waiting_at_the_query_timeout() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     cluster.set(
         "cluster",
         "heartbeat_miss_threshold",
         &LONG_WAIT.to_string(),
     );
-    cluster.nodes[1]
-        .sandbox
-        .set("server", "query_timeout_secs", "2");
     let mut cluster = start_with_points(cluster);
+    let copier = &mut cluster.nodes[1];
+    let database = copier.database.take().unwrap();
+    copier.database = Some(copier.sandbox.restart_with(
+        database,
+        "server",
+        "query_timeout_secs",
+        "2",
+    ));
+    cluster.wait_until_settled();
     cluster.nodes[0].kill();
 
     assert_mentions(

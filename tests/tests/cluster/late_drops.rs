@@ -1,6 +1,5 @@
 //! A node accepts writes while its replicator is away, and a client drops their database through another node.
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, wait};
 
 use crate::{COUNT, assert_mentions, is_healthy, points, start_with_points};
@@ -12,14 +11,13 @@ fn start(count: usize) -> (Cluster, usize) {
     let mut cluster = Cluster::new(count);
     cluster.set("cluster", "anti_entropy_enabled", "false");
     cluster.set("cluster", "heartbeat_interval_secs", "1");
-    cluster.avoid_elections();
     let cluster = start_with_points(cluster);
     let leader = cluster.leader();
     (cluster, leader)
 }
 
 fn wait_until_healthy(cluster: &Cluster) {
-    wait::until("all nodes are healthy", RECOVERY_TIMEOUT, || {
+    wait::until("all nodes are healthy", || {
         cluster.nodes.iter().all(is_healthy).then_some(())
     });
 }
@@ -76,7 +74,7 @@ fn drop_waits_for_a_replicator_that_restarts() {
     let client = cluster.client(leader).clone();
 
     // On a busy machine, a restart may take longer than a drop waits.
-    wait::until("a drop has waited", RECOVERY_TIMEOUT, || {
+    wait::until("a drop has waited", || {
         cluster.create_database("doomed");
         cluster.wait_in_sync(leader);
         let log_offset = cluster.nodes[leader].sandbox.log().len();
@@ -84,7 +82,7 @@ fn drop_waits_for_a_replicator_that_restarts() {
 
         std::thread::scope(|scope| {
             scope.spawn(|| client.run("DROP DATABASE doomed"));
-            wait::until("the drop is committed", RECOVERY_TIMEOUT, || {
+            wait::until("the drop is committed", || {
                 let databases = client.query("", "SHOW DATABASES").to_string();
                 (!databases.contains("doomed")).then_some(())
             });

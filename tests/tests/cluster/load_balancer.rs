@@ -4,11 +4,10 @@ use std::fs;
 use std::net::TcpStream;
 use std::process::Command;
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::manual::page_blocks;
 use process_tests::node::find_files;
 use process_tests::tools::{self, ChildGuard};
-use process_tests::{Client, Cluster, Sandbox, wait};
+use process_tests::{Client, Cluster, Sandbox, environment, wait};
 
 use crate::{COUNT, assert_mentions, daily_points, start_with_points};
 
@@ -45,12 +44,10 @@ impl Proxy {
         let sandbox = Sandbox::new();
         let path = sandbox.path().join("haproxy.cfg");
         fs::write(&path, config).unwrap();
-        let mut command = Command::new(tools::find_program("haproxy", "haproxy"));
+        let mut command = environment::command(tools::find_program("haproxy", "haproxy"));
         command.args(["-db", "-n", "100", "-f"]).arg(path);
         let process = tools::start(&mut command, &sandbox.path().join("haproxy.log"));
-        wait::until("the proxy listens", RECOVERY_TIMEOUT, || {
-            TcpStream::connect(&address).ok()
-        });
+        wait::until("the proxy listens", || TcpStream::connect(&address).ok());
 
         Self {
             _process: process,
@@ -77,7 +74,7 @@ const ICEBERG_EXPORT: &str = "export --iceberg --db d --to iceberg";
 const BACKUP: &str = "backup --to backups";
 
 fn start_with_twelve_days() -> Cluster {
-    let cluster = start_with_points(Cluster::new(3));
+    let cluster = start_with_points(Cluster::new(3).with_elections());
     cluster.client(0).write("d", &daily_points(1..12));
     cluster.wait_for_count(COUNT, 111);
     cluster
@@ -158,7 +155,7 @@ fn exports_work_without_the_headers_that_an_earlier_release_lacks() {
 
 #[test]
 fn proxy_of_the_manual_repeats_a_large_write_that_a_removed_node_refuses() {
-    let cluster = start_with_points(Cluster::new(3));
+    let cluster = start_with_points(Cluster::new(3).with_elections());
     // The proxy then never notices the removal, which it otherwise does within a few seconds.
     let proxy = Proxy::start(&cluster, |config| config.replace("GET /ready", "GET /ping"));
     let client = Client::new(&proxy.url);
@@ -173,7 +170,7 @@ fn proxy_of_the_manual_repeats_a_large_write_that_a_removed_node_refuses() {
 
     client.write("d", &lines);
 
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let rows = staying.client().rows("d", "SELECT count(v) FROM large");
         assert_eq!(rows[0][1], 9_000);
     });

@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use process_tests::clock::FakeClock;
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT, wipe};
+use process_tests::cluster::{ClusterNode, wipe};
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::mirror::MirrorObjects;
 use process_tests::{Cluster, DiskSnapshot, S3Service, wait};
@@ -32,7 +32,7 @@ fn has_warning(node: &ClusterNode) -> bool {
 
 #[test]
 fn intact_nodes_keep_serving_when_a_node_loses_a_recent_file_and_its_wal() {
-    let mut cluster = start_with_points(quick_cluster());
+    let mut cluster = start_with_points(quick_cluster().with_elections());
     cluster.client(2).write("d", &points(100..110));
     cluster.wait_for_count(COUNT, 110);
     cluster.wait_in_sync(0);
@@ -44,7 +44,7 @@ fn intact_nodes_keep_serving_when_a_node_loses_a_recent_file_and_its_wal() {
     }
     wipe(cluster.nodes[2].sandbox.path(), &["wal"]);
     cluster.nodes[2].start();
-    wait::until("the damaged node has healed", RECOVERY_TIMEOUT, || {
+    wait::until("the damaged node has healed", || {
         for intact in &cluster.nodes[..2] {
             assert_eq!(read_all(intact), Some(110));
         }
@@ -56,7 +56,7 @@ fn intact_nodes_keep_serving_when_a_node_loses_a_recent_file_and_its_wal() {
 
 #[test]
 fn points_that_only_a_damaged_disk_had_cause_a_warning_until_it_is_accepted() {
-    let mut cluster = start_with_points(quick_cluster());
+    let mut cluster = start_with_points(quick_cluster().with_elections());
     cluster.wait_in_sync(0);
     cluster.nodes[2].kill_replicator();
     cluster.client(2).write("d", &points(100..110));
@@ -69,7 +69,7 @@ fn points_that_only_a_damaged_disk_had_cause_a_warning_until_it_is_accepted() {
     wipe(cluster.nodes[2].sandbox.path(), &["wal"]);
     cluster.nodes[2].start();
     cluster.wait_for_count(READ_ALL, 100);
-    wait::until("all nodes warn", RECOVERY_TIMEOUT, || {
+    wait::until("all nodes warn", || {
         cluster.nodes.iter().all(has_warning).then_some(())
     });
 
@@ -77,7 +77,7 @@ fn points_that_only_a_damaged_disk_had_cause_a_warning_until_it_is_accepted() {
     cluster.nodes[0].start();
     cluster.wait_for_count(READ_ALL, 100);
     cluster.wait_in_sync(0);
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         assert_mentions(&cluster.nodes[0].run("cluster status"), WARNING);
     });
 
@@ -103,7 +103,7 @@ fn start_with_evicted_file(service: &S3Service) -> (Cluster, HttpFaultProxy) {
     MirrorObjects::new(service, 3).wait_until_equal_to(sandbox, cluster.client(2));
     // The first comparison after the flush reads the file, and would download it again.
     cluster.wait_in_sync(0);
-    wait::until("the file is evicted", RECOVERY_TIMEOUT, || {
+    wait::until("the file is evicted", || {
         sandbox.data_files(".parquet").is_empty().then_some(())
     });
     (cluster, proxy)
@@ -159,7 +159,7 @@ fn outage_of_a_bucket_quarantines_nothing_leaves_the_peers_ready_and_stops_a_rem
 
 #[test]
 fn write_after_a_reset_survives_the_clock_of_the_snapshot() {
-    let mut cluster = quick_cluster();
+    let mut cluster = quick_cluster().with_elections();
     cluster.set("cluster", "raft_snapshot_threshold", "1");
     let sandboxes = cluster.nodes.iter_mut().map(|node| &mut node.sandbox);
     let clocks: Vec<FakeClock> = sandboxes.map(FakeClock::install).collect();
@@ -175,7 +175,7 @@ fn write_after_a_reset_survives_the_clock_of_the_snapshot() {
     cluster.nodes.iter_mut().for_each(ClusterNode::kill);
     clocks.iter().for_each(|clock| clock.set(0));
     let mut cluster = cluster.start_all();
-    wait::until("the delete is purged", RECOVERY_TIMEOUT * 2, || {
+    wait::until("the delete is purged", || {
         // A tombstone stays for as long as the WAL or a file has older points.
         cluster.client(0).write("d", "n v=1");
         cluster.nodes[0].run("compact --wait");
@@ -206,7 +206,7 @@ fn write_after_a_reset_survives_the_clock_of_the_snapshot() {
 #[test]
 fn reset_is_noticed_after_a_backlog_has_arrived_but_a_restarted_replicator_sees_none() {
     const NOTICE: &str = "the database of this replicator has been replaced or reset";
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("cluster", "anti_entropy_interval_secs", "3600");
     let mut cluster = start_with_points(cluster);
     let write_each = |cluster: &Cluster, index, numbers: std::ops::Range<u64>| {
@@ -232,7 +232,7 @@ fn reset_is_noticed_after_a_backlog_has_arrived_but_a_restarted_replicator_sees_
     snapshot.apply_to(&cluster.nodes[2].sandbox);
     write_each(&cluster, 0, 110..160);
     cluster.nodes[2].start_database();
-    wait::until("the backlog has arrived", RECOVERY_TIMEOUT, || {
+    wait::until("the backlog has arrived", || {
         (read_all(&cluster.nodes[2]) == Some(150)).then_some(())
     });
     cluster.nodes[2].start_replicator();
@@ -242,7 +242,7 @@ fn reset_is_noticed_after_a_backlog_has_arrived_but_a_restarted_replicator_sees_
 
 #[test]
 fn expired_points_do_not_return_with_a_node_that_missed_the_short_duration() {
-    let mut cluster = quick_cluster();
+    let mut cluster = quick_cluster().with_elections();
     cluster.set("retention", "interval", "\"500ms\"");
     let mut cluster = start_with_points(cluster);
     cluster.wait_in_sync(0);
@@ -251,7 +251,7 @@ fn expired_points_do_not_return_with_a_node_that_missed_the_short_duration() {
     cluster.nodes[2].kill();
     let alter = "ALTER RETENTION POLICY autogen ON d DURATION";
     cluster.change_schema(0, "", &format!("{alter} 8d"));
-    wait::until("the hold has ended", RECOVERY_TIMEOUT, || {
+    wait::until("the hold has ended", || {
         cluster.nodes[0]
             .sandbox
             .data_files(".parquet")
@@ -276,7 +276,7 @@ fn mistyped_duration_that_is_corrected_through_another_node_costs_no_point() {
 
     let alter = "ALTER RETENTION POLICY autogen ON d DURATION";
     cluster.change_schema(0, "", &format!("{alter} 36500h"));
-    wait::until("the points are hidden", RECOVERY_TIMEOUT, || {
+    wait::until("the points are hidden", || {
         cluster
             .client(1)
             .rows("d", READ_ALL)

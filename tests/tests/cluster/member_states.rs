@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::tools::free_address;
 use process_tests::{Cluster, Prometheus, wait};
 use proto::config::DATABASE_SOCKET;
@@ -138,7 +138,7 @@ fn assert_serves_as(node: &ClusterNode, state: &str) {
 
 #[test]
 fn every_state_serves_exactly_its_kinds_of_route_also_after_a_restart() {
-    let mut cluster = Cluster::new(1);
+    let mut cluster = Cluster::new(1).with_elections();
     let node = &mut cluster.nodes[0];
     node.start_database();
     assert_serves_as(node, "unjoined");
@@ -161,7 +161,7 @@ fn every_state_serves_exactly_its_kinds_of_route_also_after_a_restart() {
 
 #[test]
 fn moved_node_is_not_ready_and_its_writes_arrive() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     // Tombstones are then purged often, which must not overtake the moved node's writes.
     cluster.set("cluster", "anti_entropy_interval_secs", "1");
     let mut cluster = start_with_points(cluster);
@@ -180,7 +180,7 @@ fn moved_node_is_not_ready_and_its_writes_arrive() {
 
 #[test]
 fn lost_file_fails_only_its_table_until_a_peer_returns() {
-    let mut cluster = start_with_points(Cluster::new(2));
+    let mut cluster = start_with_points(Cluster::new(2).with_elections());
     cluster.nodes[0].run("compact --wait");
     let files = cluster.nodes[0].sandbox.data_files(".parquet");
     cluster.client(0).write("d", "intact v=1 1");
@@ -208,7 +208,7 @@ fn lost_file_fails_only_its_table_until_a_peer_returns() {
 
 #[test]
 fn leader_without_a_majority_raises_the_alert_and_accepts_only_an_existing_database() {
-    let mut cluster = start_with_points(Cluster::new(2));
+    let mut cluster = start_with_points(Cluster::new(2).with_elections());
     let prometheus = Prometheus::with_alerts(&cluster);
     prometheus.wait_for_no_page();
     prometheus.wait_for("sum(hyperbytedb_replicator_raft_has_leader) == 2");
@@ -246,9 +246,7 @@ fn two_administrators_who_drop_each_other_at_once_leave_one() {
         }
     };
     for index in [0, 1] {
-        wait::until("a leader", RECOVERY_TIMEOUT, || {
-            run_as(index, "CREATE DATABASE e").ok()
-        });
+        wait::until("a leader", || run_as(index, "CREATE DATABASE e").ok());
     }
     let results = std::thread::scope(|scope| {
         let other = scope.spawn(|| run_as(1, "REVOKE ALL PRIVILEGES FROM a"));

@@ -2,14 +2,13 @@
 
 use std::fs;
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, advice, wait};
 
 use crate::{COUNT, READ_ALL, assert_mentions, start_with_points};
 
 #[test]
 fn merge_waits_for_the_writes_of_other_members_and_reaches_all_of_them() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     let mut cluster = start_with_points(cluster);
     cluster.nodes[0].run("backup --to backups");
@@ -31,7 +30,7 @@ fn merge_waits_for_the_writes_of_other_members_and_reaches_all_of_them() {
 
 #[test]
 fn member_that_has_lost_a_file_refuses_a_merge() {
-    let mut cluster = start_with_points(Cluster::new(1));
+    let mut cluster = start_with_points(Cluster::new(1).with_elections());
     cluster.nodes[0].run("backup --to backups");
     cluster.nodes[0].kill();
     for file in cluster.nodes[0].sandbox.data_files(".parquet") {
@@ -39,7 +38,7 @@ fn member_that_has_lost_a_file_refuses_a_merge() {
     }
     cluster.nodes[0].start();
 
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let refusal = cluster.nodes[0].refusal("restore --merge --from backups --apply");
         assert_mentions(&refusal, "accept-loss");
     });
@@ -47,7 +46,7 @@ fn member_that_has_lost_a_file_refuses_a_merge() {
 
 #[test]
 fn advice_of_a_member_for_its_orphans_merges_their_points() {
-    let mut cluster = start_with_points(Cluster::new(1));
+    let mut cluster = start_with_points(Cluster::new(1).with_elections());
     let member = &mut cluster.nodes[0];
     member.client().flush();
     let file = member.sandbox.data_files(".parquet").pop().unwrap();

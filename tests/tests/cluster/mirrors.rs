@@ -13,7 +13,7 @@ fn start_mirrored_cluster(service: &S3Service) -> Cluster {
 }
 
 fn start_mirrored_nodes(service: &S3Service, count: usize) -> Cluster {
-    let mut cluster = Cluster::new(count);
+    let mut cluster = Cluster::new(count).with_elections();
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("compaction", "enabled", "false");
     for node in &mut cluster.nodes {

@@ -2,7 +2,6 @@
 //! forwarded to the new name. Other operations are refused if they would overwrite renamed data or silently do nothing.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Cluster, Node, Sandbox, wait};
@@ -136,7 +135,7 @@ fn continuous_query_does_not_overwrite_renamed_target() {
     client.write("rollup", "m max=9 0");
     client.run("CREATE CONTINUOUS QUERY q ON d BEGIN SELECT max(v) INTO rollup..:MEASUREMENT FROM /.*/ GROUP BY time(1h) END");
     client.run("ALTER MEASUREMENT m ON rollup RENAME TO keep; BACKFILL CONTINUOUS QUERY q ON d");
-    wait::until("the refusal is reported", Duration::from_secs(60), || {
+    wait::until("the refusal is reported", || {
         let backfills = client.query("d", "SHOW BACKFILLS").to_string();
         backfills.contains("was renamed").then_some(())
     });
@@ -262,7 +261,7 @@ fn overwritten_value_of_old_type_stays_hidden_after_recovery() {
 
 #[test]
 fn restarted_node_applies_rename_before_accepting_writes() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     // An election must end well within the time that a restarted node waits for the schema.
     cluster.set("cluster", "raft_heartbeat_interval_ms", "100");
     cluster.set("cluster", "raft_election_timeout_ms", "500");

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use process_tests::clock::second_ahead;
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::https::SelfSignedCert;
 use process_tests::node::quote_path;
 use process_tests::{Cluster, wait};
@@ -46,7 +46,6 @@ impl OneWayCluster {
         // The peers would otherwise fetch the points that the node cannot deliver.
         cluster.set("cluster", "anti_entropy_enabled", "false");
         cluster.set("continuous_queries", "run_interval", "\"1s\"");
-        cluster.avoid_elections();
         cluster.enable_tls(&trusted);
         let mut cluster = start_with_points(cluster);
         let leader = cluster.leader();
@@ -68,7 +67,7 @@ impl OneWayCluster {
 
     /// Returns the leader's line about the half-alive node.
     fn wait_for_verdict(&self) -> String {
-        let warning = wait::until("the leader names the node", RECOVERY_TIMEOUT, || {
+        let warning = wait::until("the leader names the node", || {
             half_alive_warning(&self.cluster.nodes[self.leader])
         });
 
@@ -102,7 +101,7 @@ fn leader_of_three_does_not_hand_over_to_a_node_that_cannot_send() {
 fn leader_of_two_does_not_hand_over_to_a_node_that_cannot_send() {
     let fault = OneWayCluster::start(2);
 
-    wait::until("the leader has lagged for long", RECOVERY_TIMEOUT, || {
+    wait::until("the leader has lagged for long", || {
         let reply = fault.cluster.client(fault.leader).get("/ready?max_lag=6s");
         reply.text().contains("has yet to deliver").then_some(())
     });
@@ -124,7 +123,7 @@ fn healthy_nodes_run_jobs_and_pass_the_check_for_lag_until_a_half_alive_member_i
         &fault.wait_for_verdict(),
         "Repair its network or its certificates",
     );
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         for (index, node) in cluster.nodes.iter().enumerate() {
             let reply = node.client().get("/ready?max_lag=5s");
             if index == fault.mute {
@@ -146,7 +145,7 @@ fn healthy_nodes_run_jobs_and_pass_the_check_for_lag_until_a_half_alive_member_i
         &fault.trusted.certificate,
     );
     fault.cluster.wait_for_count(COUNT, 150);
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         for node in &fault.cluster.nodes {
             assert_eq!(node.problems(), [""; 0]);
             assert_eq!(node.client().get("/ready?max_lag=5s").status, 200);
@@ -159,11 +158,9 @@ fn points_of_a_half_alive_member_stop_a_drop_cause_a_warning_and_survive_its_rem
     let mut fault = OneWayCluster::start(3);
     assert_mentions(&fault.wait_for_verdict(), "stop both of its services");
     let leader = &fault.cluster.nodes[fault.leader];
-    wait::until(
-        "the leader passes the check for lag",
-        RECOVERY_TIMEOUT,
-        || (leader.client().get("/ready?max_lag=5s").status == 200).then_some(()),
-    );
+    wait::until("the leader passes the check for lag", || {
+        (leader.client().get("/ready?max_lag=5s").status == 200).then_some(())
+    });
 
     let script = "SELECT * INTO spare FROM m GROUP BY *; DROP MEASUREMENT m";
     let results = leader.client().try_query("d", script).unwrap().json()["results"].take();

@@ -66,7 +66,7 @@ fn run_client(pool: &Weak<ClientPool>, seed: u64, act: impl Fn(usize, &Client, &
 impl Operator {
     fn new(seed: u64) -> Self {
         let network = Network::new(MACHINES);
-        let mut cluster = Cluster::on_hosts(&network);
+        let mut cluster = Cluster::on_hosts(&network).with_elections();
         // Tombstones are then purged, and silent nodes given up, within a run.
         cluster.set("cluster", "anti_entropy_interval_secs", "2");
         cluster.set("cluster", "heartbeat_interval_secs", "1");

@@ -2,7 +2,6 @@
 
 use std::time::{Duration, Instant};
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::fault_proxy::{FaultProxy, LinkFaults};
 use process_tests::network::Network;
 use process_tests::random::{SeededRng, seed};
@@ -18,7 +17,7 @@ fn fault_duration() -> Duration {
 #[test]
 fn partitioned_or_paused_nodes_converge_as_root() {
     let network = Network::new(3);
-    let cluster = Cluster::on_hosts(&network).start_all();
+    let cluster = Cluster::on_hosts(&network).with_elections().start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "old,h=a v=1 1\nold,h=b v=2 2");
     cluster.wait_converged("d", "SELECT v FROM old", |response| {
@@ -59,9 +58,7 @@ fn partitioned_or_paused_nodes_converge_as_root() {
 
     // A database is paused, and later continues as if nothing had happened.
     let paused = cluster.nodes[leader].database.as_ref().unwrap();
-    paused.signal("STOP");
-    writers.run_for(fault_duration() * 2);
-    paused.signal("CONT");
+    paused.frozen(|| writers.run_for(fault_duration() * 2));
 
     let writes = writers.stop();
     cluster.wait_converged("", "SHOW DATABASES", |response| {
@@ -79,7 +76,7 @@ fn partitioned_or_paused_nodes_converge_as_root() {
 #[test]
 fn schema_changes_have_one_order_under_partitions_as_root() {
     let network = Network::new(3);
-    let cluster = Cluster::on_hosts(&network).start_all();
+    let cluster = Cluster::on_hosts(&network).with_elections().start_all();
     cluster.create_database("d");
     let mut rng = SeededRng::new(seed());
     let deadline = Instant::now() + fault_duration() * 2;
@@ -118,7 +115,7 @@ fn schema_changes_have_one_order_under_partitions_as_root() {
         let metrics = cluster.client(node).get("/cluster/metrics").json();
         metrics["schema_index"].as_u64()
     };
-    wait::until("all have the same changes", RECOVERY_TIMEOUT, || {
+    wait::until("all have the same changes", || {
         (schema_index(0) == schema_index(1) && schema_index(1) == schema_index(2)).then_some(())
     });
     for name in 0..5 {
@@ -142,7 +139,7 @@ fn schema_changes_have_one_order_under_partitions_as_root() {
 #[test]
 fn down_or_slow_peer_does_not_delay_others_as_root() {
     let network = Network::new(3);
-    let mut cluster = Cluster::on_hosts(&network);
+    let mut cluster = Cluster::on_hosts(&network).with_elections();
     let proxy = FaultProxy::start(&network.gateway_address(), &cluster.nodes[2].address);
     network.redirect(0, &cluster.nodes[2].address, proxy.address());
     let mut cluster = {
@@ -174,7 +171,7 @@ fn down_or_slow_peer_does_not_delay_others_as_root() {
         let writes = writers.stop();
         assert!(writes.failures.is_empty(), "{name}: {:?}", writes.failures);
         let count = writes.acknowledged.len() as u64;
-        wait::until("the second node has all points", RECOVERY_TIMEOUT, || {
+        wait::until("the second node has all points", || {
             let rows = cluster.client(1).rows(name, "SELECT count(v) FROM m");
             (rows.first()?[1].as_u64()? == count).then_some(())
         });

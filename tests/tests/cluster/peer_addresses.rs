@@ -1,6 +1,6 @@
 //! Without a secret or a client CA, nodes know each other by their addresses.
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::network::Network;
 use process_tests::{Client, Cluster, Reply, tools, wait};
 use proto::ErrorCode;
@@ -31,7 +31,7 @@ fn replicate(node: &ClusterNode) -> Reply {
         ("content-type", frame::CONTENT_TYPE),
     ];
     let client = Client::new(&node.url());
-    wait::until("the database listens", RECOVERY_TIMEOUT, || {
+    wait::until("the database listens", || {
         client.send("POST", "/write", &headers, "").ok()
     })
 }
@@ -40,7 +40,7 @@ fn replicate(node: &ClusterNode) -> Reply {
 fn heartbeat_error(node: &ClusterNode) -> Option<ErrorCode> {
     let headers = [("content-type", "application/grpc")];
     let client = Client::new(&format!("http://{}", node.replicator_address));
-    let reply = wait::until("the replicator listens", RECOVERY_TIMEOUT, || {
+    let reply = wait::until("the replicator listens", || {
         let target = "/hyperbytedb.v1.Peer/Hello";
         client.send("POST", target, &headers, "\0\0\0\0\0").ok()
     });
@@ -50,7 +50,7 @@ fn heartbeat_error(node: &ClusterNode) -> Option<ErrorCode> {
 #[test]
 fn both_programs_refuse_a_stranger_unless_the_node_is_open_anyway_as_root() {
     let network = Network::new(2);
-    let mut cluster = Cluster::on_hosts(&network);
+    let mut cluster = Cluster::on_hosts(&network).with_elections();
     keep_four_keys(&mut cluster.nodes[0]);
     for index in 0..2 {
         cluster.set_peers(&[index]);
@@ -71,7 +71,7 @@ fn both_programs_refuse_a_stranger_unless_the_node_is_open_anyway_as_root() {
 #[test]
 fn new_node_at_a_second_address_of_its_host_is_refused_until_it_is_added_as_root() {
     let network = Network::new(2);
-    let mut cluster = Cluster::on_hosts(&network);
+    let mut cluster = Cluster::on_hosts(&network).with_elections();
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set_peers(&[0]);
     let second_ip = format!("{}0", network.address(1));
@@ -83,7 +83,7 @@ fn new_node_at_a_second_address_of_its_host_is_refused_until_it_is_added_as_root
     }
     let (member, new_node) = (&cluster.nodes[0], &cluster.nodes[1]);
 
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         assert_mentions(&status(member), "is the leader");
         assert_mentions(&status(new_node), "cluster.secret");
     });

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND, HttpsClient};
 use process_tests::node::quote_path;
 use process_tests::{Cluster, wait};
@@ -130,7 +130,7 @@ fn check_ports(settings: Settings, is_peer: fn(Caller) -> bool) {
 
 fn wait_until_listening(node: &ClusterNode) {
     node.wait_for_state("member");
-    wait::until("the peer port is open", RECOVERY_TIMEOUT, || {
+    wait::until("the peer port is open", || {
         let log = node.sandbox.log();
         log.contains("listening for peers").then_some(())
     });

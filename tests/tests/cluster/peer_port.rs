@@ -2,13 +2,12 @@
 
 use std::fs::{self, File};
 use std::net::{TcpListener, TcpStream};
-use std::process::Command;
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::network::Network;
 use process_tests::node::kill_and_reap;
 use process_tests::raw::{RawConnection, RawReply};
-use process_tests::{Client, Cluster, tools, wait};
+use process_tests::{Client, Cluster, environment, tools, wait};
 
 use crate::assert_mentions;
 
@@ -16,7 +15,7 @@ const REPLICATED: &str = "X-Hyperbytedb-Replicated: true\r\n";
 
 /// Nodes that need their peer ports, and the ports that the test must hold; see [`crate::move_off_main_address`].
 fn cluster_with_peer_ports(count: usize) -> (Cluster, Vec<TcpListener>) {
-    let mut cluster = Cluster::new(count);
+    let mut cluster = Cluster::new(count).with_elections();
     let mut held_ports = Vec::new();
     for node in &mut cluster.nodes {
         held_ports.push(crate::move_off_main_address(node));
@@ -27,9 +26,7 @@ fn cluster_with_peer_ports(count: usize) -> (Cluster, Vec<TcpListener>) {
 }
 
 fn wait_for_log(node: &ClusterNode, words: &str) {
-    wait::until(words, RECOVERY_TIMEOUT, || {
-        node.sandbox.log().contains(words).then_some(())
-    });
+    wait::until(words, || node.sandbox.log().contains(words).then_some(()));
 }
 
 fn request(address: &str, line: &str, headers: &str) -> RawReply {
@@ -60,7 +57,7 @@ pub fn keep_four_keys(node: &mut ClusterNode) {
 #[test]
 fn four_keys_make_a_cluster_on_separate_hosts_as_root() {
     let network = Network::new(3);
-    let mut cluster = Cluster::on_hosts(&network);
+    let mut cluster = Cluster::on_hosts(&network).with_elections();
     for node in &mut cluster.nodes {
         keep_four_keys(node);
         node.database = Some(node.sandbox.start_unready());
@@ -78,7 +75,7 @@ fn four_keys_make_a_cluster_on_separate_hosts_as_root() {
     for (index, node) in cluster.nodes.iter().enumerate() {
         let url = "http://127.0.0.1:8086/write?db=d&consistency=all";
         let line = format!("m v=1 {index}");
-        let arguments = ["--fail-with-body", "--noproxy", "*", "-d", &line, url];
+        let arguments = ["--fail-with-body", "-d", &line, url];
         tools::run(&mut node.sandbox.command_for("curl".as_ref(), &arguments));
     }
 
@@ -101,20 +98,16 @@ fn four_keys_make_a_cluster_on_separate_hosts_as_root() {
     let (has_passed, text) = cluster.nodes[0].sandbox.run_with_config(&check);
     assert!(!has_passed, "{text}");
     assert_mentions(&text, "writes cannot be delivered");
-    wait::until(
-        "the node that cannot be reached learns it",
-        RECOVERY_TIMEOUT,
-        || {
-            let (has_passed, text) = cluster.nodes[1].sandbox.run_with_config(&check);
-            (!has_passed && text.contains("cannot deliver writes")).then_some(())
-        },
-    );
+    wait::until("the node that cannot be reached learns it", || {
+        let (has_passed, text) = cluster.nodes[1].sandbox.run_with_config(&check);
+        (!has_passed && text.contains("cannot deliver writes")).then_some(())
+    });
 }
 
 #[test]
 fn address_that_appears_after_the_start_is_bound_then_as_root() {
     let network = Network::new(1);
-    let mut cluster = Cluster::on_hosts(&network);
+    let mut cluster = Cluster::on_hosts(&network).with_elections();
     let node = &mut cluster.nodes[0];
     let late_ip = format!("{}0", network.address(0));
     node.move_to(format!("{late_ip}:8086"));
@@ -232,12 +225,10 @@ fn peer_port_returns_after_the_node_has_restarted_itself() {
 
     process.set_limit("fsize", "0");
     cluster.client(0).write("d", &crate::points(100..200));
-    wait::until("the WAL fails", RECOVERY_TIMEOUT, || {
-        (!failing.is_ready()).then_some(())
-    });
+    wait::until("the WAL fails", || (!failing.is_ready()).then_some(()));
     process.set_limit("fsize", "unlimited");
 
-    wait::until("a write reaches both nodes", RECOVERY_TIMEOUT, || {
+    wait::until("a write reaches both nodes", || {
         let target = "/write?db=d&consistency=all";
         let reply = cluster
             .client(0)
@@ -261,9 +252,9 @@ fn starting_node_refuses_clients_at_the_peer_port_and_holds_requests_of_peers() 
 
     // The start hangs at a pipe among the logs of the WAL, until somebody opens its other end.
     let pipe = node.sandbox.wal_dir().join("999999.log");
-    tools::run(Command::new("mkfifo").arg(&pipe));
+    tools::run(environment::command("mkfifo").arg(&pipe));
     let mut process = node.sandbox.spawn();
-    let mut held = wait::until("the port is open", RECOVERY_TIMEOUT, || {
+    let mut held = wait::until("the port is open", || {
         RawConnection::connect(&node.address).ok()
     });
     let client = Client::new(&node.url());

@@ -1,12 +1,12 @@
 //! `--force-new-cluster` beside the other nodes of the old cluster.
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::{Cluster, wait};
 
 use crate::{COUNT, assert_mentions, points, start_with_points};
 
 fn start(count: usize) -> Cluster {
-    let mut cluster = Cluster::on_own_addresses(count);
+    let mut cluster = Cluster::on_own_addresses(count).with_elections();
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     start_with_points(cluster)
 }
@@ -46,7 +46,7 @@ fn member_goes_on_alone_beside_a_healthy_majority_only_after_its_removal() {
     for node in &cluster.nodes {
         assert_serves(node, 150);
     }
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         assert_eq!(cluster.nodes[leaver].problems(), [""; 0]);
     });
 }
@@ -55,7 +55,6 @@ fn member_goes_on_alone_beside_a_healthy_majority_only_after_its_removal() {
 fn removed_node_founds_no_cluster_until_every_member_knows_of_its_removal() {
     let mut cluster = Cluster::on_own_addresses(4);
     cluster.set("cluster", "heartbeat_interval_secs", "1");
-    cluster.avoid_elections();
     let mut cluster = start_with_points(cluster);
     cluster.wait_until_settled();
     // Neither of the two leads, so that the removal needs no election.
@@ -66,7 +65,7 @@ fn removed_node_founds_no_cluster_until_every_member_knows_of_its_removal() {
     // The removal passes over a silent member, and a replicator learns of it only through its database.
     cluster.nodes[uninformed].signal_replicator("STOP");
     cluster.nodes[uninformed].kill_database();
-    wait::until("the member counts as silent", RECOVERY_TIMEOUT, || {
+    wait::until("the member counts as silent", || {
         let is_up = cluster.nodes[leaver].peer_metric("up", &cluster.nodes[uninformed]);
         (is_up == Some(0.0)).then_some(())
     });
@@ -94,7 +93,7 @@ fn removed_node_founds_no_cluster_until_every_member_knows_of_its_removal() {
 
 #[test]
 fn member_with_another_secret_founds_no_cluster_beside_a_running_replicator() {
-    let mut cluster = Cluster::on_own_addresses(2);
+    let mut cluster = Cluster::on_own_addresses(2).with_elections();
     cluster.set("cluster", "secret", "\"shared\"");
     let mut cluster = cluster.start_all();
     let node = &mut cluster.nodes[1];
@@ -142,7 +141,7 @@ fn cluster_of_two_is_rebuilt_beside_its_leader_which_has_just_lost_its_majority(
     let survivor = &cluster.nodes[1 - leader];
     let address = &cluster.nodes[leader].address;
     survivor.run(&format!("cluster remove-node {} {address}", leader + 1));
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         assert_eq!(survivor.problems(), [""; 0]);
     });
 }

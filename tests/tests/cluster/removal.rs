@@ -1,13 +1,12 @@
 //! Removes nodes in every condition, and brings them back.
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, Prometheus, wait};
 
 use crate::{COUNT, assert_mentions, points, start_with_points};
 
 #[test]
 fn removal_waits_for_the_writes_that_only_the_departing_node_has() {
-    let mut cluster = start_with_points(Cluster::new(3));
+    let mut cluster = start_with_points(Cluster::new(3).with_elections());
     let prometheus = Prometheus::with_alerts(&cluster);
     cluster.nodes[2].kill_replicator();
     cluster.client(2).write("d", &points(100..200));
@@ -15,7 +14,7 @@ fn removal_waits_for_the_writes_that_only_the_departing_node_has() {
     assert_mentions(&refusal, "start its replicator");
 
     cluster.nodes[2].start_replicator();
-    wait::until("the removal", RECOVERY_TIMEOUT, || {
+    wait::until("the removal", || {
         let output = cluster.nodes[0].command("cluster remove-node 3").output();
         output.unwrap().status.success().then_some(())
     });
@@ -39,7 +38,7 @@ fn removal_waits_for_the_writes_that_only_the_departing_node_has() {
 #[test]
 fn two_nodes_shrink_to_one_whichever_leads_and_whichever_is_asked() {
     for (removes_leader, asks_itself) in [(false, false), (true, false), (true, true)] {
-        let mut cluster = start_with_points(Cluster::new(2));
+        let mut cluster = start_with_points(Cluster::new(2).with_elections());
         let departing = cluster.leader() ^ usize::from(!removes_leader);
         let remaining = 1 - departing;
         cluster.client(departing).write("d", &points(100..200));
@@ -56,7 +55,7 @@ fn two_nodes_shrink_to_one_whichever_leads_and_whichever_is_asked() {
 #[test]
 fn only_complete_node_is_not_removed_before_the_new_nodes_have_its_points() {
     const DAYS: u64 = 40;
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set_peers(&[0]);
     cluster.nodes[0].start();
     cluster.create_database_via(0, "d");
@@ -70,7 +69,7 @@ fn only_complete_node_is_not_removed_before_the_new_nodes_have_its_points() {
         let address = &cluster.nodes[index].address;
         cluster.nodes[0].run(&format!("cluster add-node {} {address}", index + 1));
     }
-    wait::until("the removal", RECOVERY_TIMEOUT, || {
+    wait::until("the removal", || {
         let output = cluster.nodes[0].command("cluster remove-node 1").output();
         output.unwrap().status.success().then_some(())
     });
@@ -80,7 +79,7 @@ fn only_complete_node_is_not_removed_before_the_new_nodes_have_its_points() {
 
 #[test]
 fn node_that_is_gone_is_removed_with_a_warning_and_its_points_can_be_recovered() {
-    let mut cluster = start_with_points(Cluster::new(3));
+    let mut cluster = start_with_points(Cluster::new(3).with_elections());
     cluster.nodes[2].kill_replicator();
     cluster.client(2).write("d", &points(100..200));
     cluster.nodes[2].kill();
@@ -104,11 +103,11 @@ fn node_that_is_gone_is_removed_with_a_warning_and_its_points_can_be_recovered()
 
 #[test]
 fn mistyped_address_or_id_never_removes_a_member() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     let mut cluster = start_with_points(cluster);
     // Its replicator is found through its database, so that nobody dials the default port.
-    let mut stranger = Cluster::new(1);
+    let mut stranger = Cluster::new(1).with_elections();
     stranger.nodes[0].start_database();
     let (typo, address) = (&stranger.nodes[0].address, cluster.nodes[2].address.clone());
     cluster.nodes[2].kill();
@@ -117,7 +116,7 @@ fn mistyped_address_or_id_never_removes_a_member() {
     cluster.nodes[0].run(&format!("cluster add-node 3 {typo}"));
     cluster.nodes[2].start();
     for node in &cluster.nodes {
-        wait::until("its replicator is known", RECOVERY_TIMEOUT, || {
+        wait::until("its replicator is known", || {
             let nodes = node.client().get("/cluster/nodes").text();
             nodes
                 .contains(&stranger.nodes[0].replicator_address)

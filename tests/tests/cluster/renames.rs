@@ -2,7 +2,6 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use process_tests::client::url_encode;
 use process_tests::{Client, Cluster, Node, Sandbox, wait};
@@ -83,7 +82,7 @@ fn forwarding_expires_after_configured_time() {
     let sandbox = Sandbox::new().with("write", "rename_forwarding_secs", "1");
     let node = start_with_renames(&sandbox);
     let client = node.client();
-    wait::until("the old name is free", Duration::from_secs(30), || {
+    wait::until("the old name is free", || {
         (client.try_write("d", "").unwrap().status == 404).then_some(())
     });
     client.write("e", "m v=9 9");
@@ -165,7 +164,7 @@ fn continuous_queries_follow_renames_in_all_databases() {
     client.run(RENAMES);
     client.run("BACKFILL CONTINUOUS QUERY q ON e; BACKFILL CONTINUOUS QUERY q ON other");
     for target in ["m", "top"] {
-        wait::until("the backfill completes", Duration::from_secs(60), || {
+        wait::until("the backfill completes", || {
             (last_column(client, "other", &format!("SELECT * FROM {target}")) == json!([1]))
                 .then_some(())
         });
@@ -211,13 +210,13 @@ fn subscribers_miss_no_write_after_rename() {
         "CREATE DATABASE d; CREATE SUBSCRIPTION s ON d.autogen DESTINATIONS ALL '{url}'"
     ));
     let received = |database, query| subscriber.client().rows(database, query).pop();
-    wait::until("points are delivered", Duration::from_secs(30), || {
+    wait::until("points are delivered", || {
         client.write("d", "m v=1 1");
         received("d", "SELECT v FROM m")
     });
     client.run(RENAMES);
     client.write("d", "m v=2 2");
-    wait::until("the point is delivered", Duration::from_secs(30), || {
+    wait::until("the point is delivered", || {
         received("e", "SELECT v FROM n")
     });
 }
@@ -277,7 +276,7 @@ fn backups_keep_new_names() {
 
 #[test]
 fn writes_to_node_with_stale_schema_are_replicated() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("flush", "interval_secs", "1");
     cluster.set("cluster", "anti_entropy_interval_secs", "1");
     let mut cluster = cluster.start_all();

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use process_tests::clock::second_ahead;
-use process_tests::cluster::{Cluster, RECOVERY_TIMEOUT};
+use process_tests::cluster::Cluster;
 use process_tests::disk::SmallDisk;
 use process_tests::node::quote_path;
 use process_tests::random::{SeededRng, seed};
@@ -47,7 +47,7 @@ fn writes_and_deletes_replicate_to_all_nodes() {
             == Some(2)
     });
     let arguments = ["cluster", "status", "--url", &cluster.urls()[1]];
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let output = cluster.nodes[1].run("cluster status");
         assert_eq!(output.lines().count(), 5, "{output}");
         assert!(output.ends_with(" is the leader\n"), "{output}");
@@ -74,7 +74,7 @@ fn writes_and_deletes_replicate_to_all_nodes() {
 #[test]
 fn stale_reads_and_lost_updates_occur_as_documented() {
     const QUERY: &str = "SELECT v FROM m";
-    let cluster = Cluster::start(3);
+    let cluster = Cluster::new(3).with_elections().start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=0 1");
     let value = |response: &serde_json::Value| {
@@ -120,7 +120,7 @@ fn stale_reads_and_lost_updates_occur_as_documented() {
 
 #[test]
 fn restarted_node_catches_up() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3).with_elections().start_all();
     cluster.client(0).run("CREATE DATABASE d");
     cluster.client(0).write("d", "m v=1 1\nold v=1 1");
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(1));
@@ -144,7 +144,7 @@ fn restarted_node_catches_up() {
 
 #[test]
 fn without_quorum_ddl_fails_but_writes_and_queries_work() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3).with_elections().start_all();
     cluster.create_database("d");
     cluster.nodes[1].kill();
     cluster.nodes[2].kill();
@@ -177,7 +177,7 @@ fn without_quorum_ddl_fails_but_writes_and_queries_work() {
     cluster.nodes[1].start();
     cluster.nodes[2].start();
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(2));
-    let reply = wait::until("a write on two nodes", RECOVERY_TIMEOUT, || {
+    let reply = wait::until("a write on two nodes", || {
         let reply = cluster
             .client(0)
             .send("POST", "/write?db=d&consistency=all", &[], "m v=3 3");
@@ -205,7 +205,7 @@ fn write_is_kept_when_another_node_has_just_recreated_the_database() {
 
 #[test]
 fn without_replicator_node_accepts_writes_but_not_ddl() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3).with_elections().start_all();
     cluster.create_database("d");
     cluster.nodes[0].kill_replicator();
     let rejection = cluster
@@ -226,7 +226,7 @@ fn without_replicator_node_accepts_writes_but_not_ddl() {
 
 #[test]
 fn peer_lag_survives_replicator_restart() {
-    let mut cluster = Cluster::start(2);
+    let mut cluster = Cluster::new(2).with_elections().start_all();
     cluster.create_database("d");
     cluster.nodes[1].kill();
     cluster.client(0).write("d", "m v=1 1");
@@ -234,26 +234,22 @@ fn peer_lag_survives_replicator_restart() {
         let metrics = cluster.client(0).get("/cluster/metrics").json();
         metrics["peers"][0]["lag_seconds"].as_f64()
     };
-    wait::until("it is behind", RECOVERY_TIMEOUT, || {
+    wait::until("it is behind", || {
         lag(&cluster).filter(|seconds| *seconds > 4.0)
     });
     cluster.nodes[0].kill_replicator();
     cluster.nodes[0].start_replicator();
     let start = Instant::now();
-    wait::until(
-        "the lag includes the time before the restart",
-        RECOVERY_TIMEOUT,
-        || {
-            let since_start = start.elapsed().as_secs_f64();
-            lag(&cluster).filter(|seconds| *seconds > since_start + 3.0)
-        },
-    );
+    wait::until("the lag includes the time before the restart", || {
+        let since_start = start.elapsed().as_secs_f64();
+        lag(&cluster).filter(|seconds| *seconds > since_start + 3.0)
+    });
 }
 
 /// Entries that cannot be stored in a peer's hint log stay in the database's WAL.
 #[test]
 fn no_write_is_lost_when_the_disk_for_hints_is_full_as_root() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     let mount_point = cluster.nodes[0].sandbox.path().join("small");
     let disk = SmallDisk::mount(&mount_point, 64);
     let hints = quote_path(&mount_point.join("hints"));
@@ -269,7 +265,7 @@ fn no_write_is_lost_when_the_disk_for_hints_is_full_as_root() {
         let line = format!("m v={time},s=\"{time}{text}\" {time}");
         cluster.client(0).write("d", &line);
     }
-    wait::until("the node reports degraded hints", RECOVERY_TIMEOUT, || {
+    wait::until("the node reports degraded hints", || {
         let metrics = cluster.client(0).get("/cluster/metrics").json();
         metrics["degraded"]
             .to_string()
@@ -287,7 +283,7 @@ fn no_write_is_lost_when_the_disk_for_hints_is_full_as_root() {
 fn processes_that_are_killed_lose_no_acknowledged_write() {
     let mut rng = SeededRng::new(seed());
     let seconds = repetitions("CLUSTER_SECONDS", 10) as u64;
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3).with_elections().start_all();
     cluster.create_database("d");
     let writers = WriterPool::start(4, &cluster.urls(), "d", |writer, number| {
         format!("m,w={writer} v={number} {number}\nsame f{writer}={number} 1")
@@ -366,7 +362,7 @@ fn write_sees_database_just_created_on_other_node() {
 /// Runs under load, and compares write latencies with and without the kills.
 #[test]
 fn no_write_is_lost_when_the_replicator_is_killed_repeatedly() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3).with_elections().start_all();
     cluster.create_database("d");
     let kills = repetitions("CLUSTER_KILLS", 5);
     let lines = |writer: usize, number: u64| format!("m,w={writer} v={number} {number}");
@@ -400,7 +396,6 @@ fn no_write_is_lost_when_the_replicator_is_killed_repeatedly() {
 fn continuous_query_runs_on_one_node_and_fails_over() {
     let mut cluster = Cluster::new(3);
     cluster.set("continuous_queries", "run_interval", "\"100ms\"");
-    cluster.avoid_elections();
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
     let query = "CREATE CONTINUOUS QUERY q ON d BEGIN SELECT count(v) INTO sums FROM m GROUP BY time(1s) END";
@@ -423,10 +418,10 @@ fn continuous_query_runs_on_one_node_and_fails_over() {
         let mut alive = (0..3).filter(|index| cluster.nodes[*index].database.is_some());
         alive.find(|index| is_runner(cluster, *index))
     };
-    let first = wait::until("a node runs it", RECOVERY_TIMEOUT, || find_runner(&cluster));
+    let first = wait::until("a node runs it", || find_runner(&cluster));
     // All nodes know the last run.
     for index in 0..3 {
-        wait::until("the last run is replicated", RECOVERY_TIMEOUT, || {
+        wait::until("the last run is replicated", || {
             (!query_status(&cluster, index)["last_run"].is_null()).then_some(())
         });
         assert_eq!(
@@ -440,9 +435,7 @@ fn continuous_query_runs_on_one_node_and_fails_over() {
     // The node stops while points remain to be counted, unless the machine is very slow.
     cluster.wait_converged("d", "SELECT first(count) FROM sums", has_count(10));
     cluster.nodes[first].kill();
-    let second = wait::until("another node runs it", RECOVERY_TIMEOUT, || {
-        find_runner(&cluster)
-    });
+    let second = wait::until("another node runs it", || find_runner(&cluster));
     assert_ne!(first, second);
     cluster.wait_converged("d", "SELECT last(count) FROM sums", |response| {
         response["results"][0]["series"][0]["values"][0] == json!([(from + 7) * 1_000_000_000, 10])

@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::node::quote_path;
 use process_tests::{Client, Cluster, setting, wait};
 
@@ -39,14 +38,14 @@ fn nodes_start_in_any_order() {
 
 #[test]
 fn mismatch_of_peer_lists_prevents_bootstrap_and_is_logged() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     // The second node knows only itself and the first.
     let first = format!("\"{}\"", cluster.nodes[0].address);
     cluster.nodes[1].sandbox.set("cluster", "peers", &first);
     for index in [0, 1] {
         cluster.nodes[index].start();
     }
-    wait::until("the mismatch is logged", RECOVERY_TIMEOUT, || {
+    wait::until("the mismatch is logged", || {
         let log = cluster.nodes[0].replicator_log();
         let missing = &cluster.nodes[2].address;
         let mut lines = log.lines();
@@ -76,14 +75,14 @@ fn replicator_logs_socket_path_of_missing_database() {
         .set("cluster", "socket_dir", &quote_path(&wrong_dir));
     node.start_replicator();
     let socket = wrong_dir.join("database.sock").display().to_string();
-    wait::until("the socket path is logged", RECOVERY_TIMEOUT, || {
+    wait::until("the socket path is logged", || {
         node.replicator_log().contains(&socket).then_some(())
     });
 }
 
 #[test]
 fn lost_raft_log_is_reported_with_remedy() {
-    let mut cluster = Cluster::start(2);
+    let mut cluster = Cluster::new(2).with_elections().start_all();
     cluster.create_database("d");
     let wipe_replicator = |cluster: &mut Cluster, index: usize| {
         let node = &mut cluster.nodes[index];
@@ -93,7 +92,7 @@ fn lost_raft_log_is_reported_with_remedy() {
     // Wipe one of the two replicators. The other one alone is not a majority.
     wipe_replicator(&mut cluster, 1);
     cluster.nodes[1].start_replicator();
-    wait::until("the response names the remedy", RECOVERY_TIMEOUT, || {
+    wait::until("the response names the remedy", || {
         let reply = cluster.client(0).try_query("", "CREATE DATABASE e").ok()?;
         reply.text().contains("--force-new-cluster").then_some(())
     });
@@ -103,7 +102,7 @@ fn lost_raft_log_is_reported_with_remedy() {
     for node in &mut cluster.nodes {
         node.start_replicator();
     }
-    wait::until("the logs name it", RECOVERY_TIMEOUT, || {
+    wait::until("the logs name it", || {
         let mut nodes = cluster.nodes.iter();
         let is_logged = nodes.all(|node| node.replicator_log().contains("has lost its Raft log"));
         is_logged.then_some(())
@@ -112,7 +111,7 @@ fn lost_raft_log_is_reported_with_remedy() {
 
 #[test]
 fn wiped_replicator_rejoins_as_new_member() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3).with_elections().start_all();
     cluster.create_database("d");
     let wiped = cluster.leader();
     cluster.nodes[wiped].kill_replicator();
@@ -125,7 +124,7 @@ fn wiped_replicator_rejoins_as_new_member() {
     // The wiped node must replace its old Raft membership. Until it has, one more failure would cost the majority.
     let third = &cluster.nodes[(wiped + 2) % 3].replicator_address;
     let third = Client::new(&format!("http://{third}"));
-    wait::until("three members again", RECOVERY_TIMEOUT, || {
+    wait::until("three members again", || {
         let metrics = third.get("/metrics").text();
         let has_all_members = metrics.contains("\nhyperbytedb_replicator_raft_members 3\n");
         has_all_members.then_some(())
@@ -142,7 +141,7 @@ fn wiped_replicator_rejoins_as_new_member() {
 /// write.
 #[test]
 fn no_write_is_lost_during_a_rolling_restart_with_client_failover() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3).with_elections().start_all();
     cluster.create_database("d");
     let urls = cluster.urls();
     let stopping = AtomicBool::new(false);
@@ -170,7 +169,7 @@ fn no_write_is_lost_during_a_rolling_restart_with_client_failover() {
             node.kill_replicator();
             node.start();
             // Restart the next node only after this one has rejoined as leader or follower.
-            wait::until("it knows a leader", RECOVERY_TIMEOUT, || node.leader_id());
+            wait::until("it knows a leader", || node.leader_id());
         }
         stopping.store(true, Ordering::SeqCst);
         writer.join().unwrap()
@@ -201,12 +200,12 @@ fn member_whose_wal_and_catalog_fail_for_a_moment_catches_up_by_itself() {
     failing.set_limit("fsize", "0");
     cluster.client(0).write("d", &crate::points(100..200));
     cluster.change_schema(0, "d", "DELETE FROM m WHERE time < 50");
-    wait::until("the member fails its probe", RECOVERY_TIMEOUT, || {
+    wait::until("the member fails its probe", || {
         (!cluster.nodes[2].is_ready()).then_some(())
     });
 
     failing.set_limit("fsize", "unlimited");
-    wait::until("the member takes a write", RECOVERY_TIMEOUT, || {
+    wait::until("the member takes a write", || {
         let reply = failing
             .client()
             .try_write("d", &crate::points(200..300))
@@ -223,27 +222,26 @@ fn member_whose_wal_and_catalog_fail_for_a_moment_catches_up_by_itself() {
 /// stand on its own only after more than eleven seconds of silence.
 #[test]
 fn leader_that_stops_right_after_its_election_still_asks_a_candidate() {
-    let mut cluster = Cluster::new(2);
-    cluster.avoid_elections();
-    let cluster = cluster.start_all();
+    let cluster = Cluster::start(2);
     let old_leader = cluster.leader();
     let candidate = &cluster.nodes[old_leader];
     let new_leader = &cluster.nodes[1 - old_leader];
 
     candidate.run("cluster drain");
-    let term = wait::until("both nodes know the new term", RECOVERY_TIMEOUT, || {
+    let term = wait::until("both nodes know the new term", || {
         let has_new_leader = cluster.leader() != old_leader;
         let term = new_leader.replicator_metric("raft_term")?;
         (has_new_leader && candidate.replicator_metric("raft_term") == Some(term)).then_some(term)
     });
 
     new_leader.signal_replicator("TERM");
-    wait::until("the replicator has stopped", RECOVERY_TIMEOUT, || {
+    wait::until("the replicator has stopped", || {
         let has_stopped = new_leader.replicator_metric("raft_term").is_none();
         has_stopped.then_some(())
     });
 
-    wait::until("the candidate stands", Duration::from_secs(8), || {
+    // A candidate that nobody has asked stands only after the lease and its own election timeout.
+    wait::until_within("the candidate stands", Duration::from_secs(8), || {
         (candidate.replicator_metric("raft_term")? > term).then_some(())
     });
 }

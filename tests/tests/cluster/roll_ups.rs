@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use process_tests::clock::second_ahead;
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, wait};
 use serde_json::json;
 
@@ -14,8 +13,8 @@ const TOTAL: &str = "SELECT sum(n) FROM rollup";
 /// Returns a cluster, its leader, and a follower whose replicator is down.
 fn cluster_with_silent_follower(leader_fails: bool) -> (Cluster, usize, usize) {
     let mut cluster = Cluster::new(3);
-    if !leader_fails {
-        cluster.avoid_elections();
+    if leader_fails {
+        cluster = cluster.with_elections();
     }
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("continuous_queries", "run_interval", "\"1s\"");
@@ -39,7 +38,7 @@ fn continuous_query_goes_on_without_a_silent_node_and_counts_its_points_later() 
             let line = format!("live,node={index} v=1 {time}");
             cluster.client(index).write("d", &line);
         }
-        wait::until("the run", RECOVERY_TIMEOUT, || {
+        wait::until("the run", || {
             let rows = cluster.client(leader).rows("d", TOTAL);
             rows.first().filter(|row| row[1] == 1).map(drop)
         });
@@ -48,7 +47,7 @@ fn continuous_query_goes_on_without_a_silent_node_and_counts_its_points_later() 
         }
         cluster.nodes[silent].start_replicator();
         if leader_fails {
-            wait::until("another leader", RECOVERY_TIMEOUT, || {
+            wait::until("another leader", || {
                 (cluster.leader() != leader).then_some(())
             });
             cluster.nodes[leader].start();
@@ -65,7 +64,7 @@ fn backfill_without_the_points_of_a_silent_node_is_incomplete_and_names_it() {
     let create = format!("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN {select} END");
     cluster.change_schema(leader, "d", &create);
     let wait_for_state = |cluster: &Cluster, state: &str| {
-        wait::until(state, RECOVERY_TIMEOUT, || {
+        wait::until(state, || {
             let rows = cluster.client(leader).rows("d", "SHOW BACKFILLS");
             (rows[0][1] == state).then(|| format!("{:?}", rows[0]))
         })
@@ -130,7 +129,7 @@ fn task_counts_late_points_unless_it_reads_its_own_results() {
             "d",
             &format!("{}scaled,late=yes n=0i {}", line(silent), time + 1),
         );
-        wait::until("the runs", RECOVERY_TIMEOUT, || {
+        wait::until("the runs", || {
             let sums = ["chained", "scaled"].map(|name| {
                 let rows = cluster
                     .client(leader)
@@ -144,7 +143,7 @@ fn task_counts_late_points_unless_it_reads_its_own_results() {
         }
         cluster.nodes[silent].start_replicator();
         if leader_fails {
-            wait::until("another leader", RECOVERY_TIMEOUT, || {
+            wait::until("another leader", || {
                 (cluster.leader() != leader).then_some(())
             });
             cluster.nodes[leader].start();
@@ -156,7 +155,7 @@ fn task_counts_late_points_unless_it_reads_its_own_results() {
 
 #[test]
 fn member_that_runs_alone_runs_no_jobs_and_says_so() {
-    let mut cluster = Cluster::new(1);
+    let mut cluster = Cluster::new(1).with_elections();
     cluster.set("continuous_queries", "run_interval", "\"100ms\"");
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
@@ -187,7 +186,7 @@ fn member_that_runs_alone_runs_no_jobs_and_says_so() {
 
 #[test]
 fn late_point_at_a_follower_replaces_the_top_value_on_all_members_although_the_leader_restarts() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("continuous_queries", "run_interval", "\"200ms\"");
     let mut cluster = start_with_points(cluster);

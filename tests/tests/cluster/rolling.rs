@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::{Cluster, Prometheus, WriterPool, wait};
 
 use crate::costs::{add_second_node, assert_same_history, start_with_history};
@@ -33,7 +33,7 @@ pub fn restart(node: &mut ClusterNode, change: impl FnOnce(&mut ClusterNode)) {
 
 #[test]
 fn wait_equal_succeeds_under_writes_unless_a_node_holds_some_back() {
-    let mut cluster = start_with_points(Cluster::new(3));
+    let mut cluster = start_with_points(Cluster::new(3).with_elections());
     let writers = start_writers(&cluster, 0);
     for node in &mut cluster.nodes {
         restart(node, |_| {});
@@ -49,7 +49,7 @@ fn wait_equal_succeeds_under_writes_unless_a_node_holds_some_back() {
 
 #[test]
 fn status_names_a_wrong_secret() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     cluster.set("cluster", "secret", "\"old\"");
     let mut cluster = start_with_points(cluster);
     restart(&mut cluster.nodes[1], |node| {
@@ -57,7 +57,7 @@ fn status_names_a_wrong_secret() {
     });
     Prometheus::with_alerts(&cluster).wait_for_alert("PeerRejected");
     for node in &cluster.nodes {
-        wait::eventually(RECOVERY_TIMEOUT, || {
+        wait::eventually(|| {
             assert_mentions(&node.run("cluster status"), "cluster.secret");
         });
     }
@@ -95,7 +95,7 @@ fn new_node_syncs_from_the_other_version_in_both_directions() {
 #[ignore = "needs another build: make rolling"]
 fn upgrade_and_rollback_under_writes_lose_nothing() {
     let earlier = Some(earlier_build());
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     for node in &mut cluster.nodes {
         node.sandbox.other_build.clone_from(&earlier);
     }

@@ -7,18 +7,13 @@ use serde_json::Value;
 
 use crate::{COUNT, assert_mentions, points, start_with_points};
 
-/// Longer than two heartbeat intervals.
-const TIMEOUT: Duration = Duration::from_secs(70);
-
 /// Runs a drop while a follower's database is frozen, and checks that the drop waited for that follower.
 fn assert_drop_waits_for_frozen_follower(cluster: &Cluster) {
     let leader = cluster.leader();
     let follower = &cluster.nodes[(leader + 1) % 3];
     cluster.client(leader).run("CREATE DATABASE d");
     let database = follower.database.as_ref().unwrap();
-    database.signal("STOP");
-    cluster.client(leader).run("DROP DATABASE d");
-    database.signal("CONT");
+    database.frozen(|| cluster.client(leader).run("DROP DATABASE d"));
     let log = cluster.nodes[leader].sandbox.log();
     let mut warnings = log.lines().filter(|line| line.contains("not applied"));
     assert!(
@@ -29,8 +24,7 @@ fn assert_drop_waits_for_frozen_follower(cluster: &Cluster) {
 
 #[test]
 fn drop_right_after_bootstrap_waits_for_all_members() {
-    let mut cluster = Cluster::new(3);
-    cluster.avoid_elections();
+    let cluster = Cluster::new(3);
     assert_drop_waits_for_frozen_follower(&cluster.start_unsettled());
 }
 
@@ -38,10 +32,9 @@ fn drop_right_after_bootstrap_waits_for_all_members() {
 fn drop_waits_for_members_between_rare_heartbeats() {
     let mut cluster = Cluster::new(3);
     cluster.set("cluster", "heartbeat_interval_secs", "30");
-    cluster.avoid_elections();
     let cluster = cluster.start_all();
     let leader = cluster.client(cluster.leader());
-    wait::until("the peers' heartbeats are 6 s old", TIMEOUT, || {
+    wait::until("the peers' heartbeats are 6 s old", || {
         let now = UNIX_EPOCH.elapsed().unwrap();
         let is_old = |node: &Value| {
             Duration::from_millis(node["last_heartbeat"].as_u64().unwrap()) + Duration::from_secs(6)
@@ -57,9 +50,7 @@ fn drop_waits_for_members_between_rare_heartbeats() {
 
 #[test]
 fn change_that_the_cluster_rejects_has_the_code_of_its_reason_on_every_node() {
-    let mut cluster = Cluster::new(3);
-    cluster.avoid_elections();
-    let cluster = cluster.start_all();
+    let cluster = Cluster::start(3);
     cluster.client(cluster.leader()).run("CREATE DATABASE d");
     for node in 0..3 {
         for (statement, code) in [
@@ -81,7 +72,7 @@ fn change_that_the_cluster_rejects_has_the_code_of_its_reason_on_every_node() {
 
 #[test]
 fn drop_that_a_leader_refuses_without_a_majority_is_not_applied_when_the_peer_returns() {
-    let mut cluster = start_with_points(Cluster::new(2));
+    let mut cluster = start_with_points(Cluster::new(2).with_elections());
     let leader = cluster.leader();
     let peer = 1 - leader;
     cluster.nodes[peer].kill();
@@ -101,7 +92,7 @@ fn drop_that_a_leader_refuses_without_a_majority_is_not_applied_when_the_peer_re
 
 #[test]
 fn change_has_an_unknown_outcome_with_a_frozen_replicator_but_not_with_a_stopped_one() {
-    let mut cluster = Cluster::start(1);
+    let mut cluster = Cluster::new(1).with_elections().start_all();
     cluster.create_database("d");
     let try_drop = |cluster: &Cluster| {
         let reply = cluster.client(0).try_query("", "DROP DATABASE d").unwrap();
@@ -113,7 +104,7 @@ fn change_has_an_unknown_outcome_with_a_frozen_replicator_but_not_with_a_stopped
     assert_mentions(&try_drop(&cluster), "outcome unknown");
 
     cluster.nodes[0].kill_replicator();
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         let refusal = try_drop(&cluster);
         assert_mentions(&refusal, "start hyperbytedb-replicator");
         assert!(!refusal.contains("outcome unknown"), "{refusal}");

@@ -19,7 +19,7 @@ fn cluster_with_certificates_and_no_secret_works_at_each_step_of_an_upgrade() {
     );
 
     let directory = tempfile::tempdir().unwrap();
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     let authority = enable_tls_with_authority(&mut cluster, directory.path()).certificate;
     cluster.set("server", "tls_client_ca_path", &quote_path(&authority));
     for node in &mut cluster.nodes {

@@ -1,6 +1,6 @@
 //! The ways in which the nodes of one configuration could come to serve two different sets of data.
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::{Cluster, Prometheus, wait};
 
 use crate::{COUNT, assert_mentions, points, start_with_points};
@@ -9,7 +9,7 @@ const CREATE_STRANGER: &str = "CREATE USER stranger WITH PASSWORD 'y' WITH ALL P
 
 /// Three stopped nodes, of which the first has run alone and has `points(0..100)`.
 fn cluster_around_standalone_node() -> Cluster {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.nodes[0].run_standalone(|node| {
         node.client().run("CREATE DATABASE d");
         node.client().write("d", &points(0..100));
@@ -38,7 +38,7 @@ fn points_that_a_standalone_node_has_deleted_stay_deleted_in_its_cluster() {
 fn empty_nodes_found_no_cluster_beside_a_database_whose_replicator_hangs() {
     let mut cluster = cluster_around_standalone_node();
     cluster.nodes[0].start();
-    wait::until("the replicator", RECOVERY_TIMEOUT, || {
+    wait::until("the replicator", || {
         cluster.nodes[0].replicator_metric("gaps")
     });
     cluster.nodes[0].signal_replicator("STOP");
@@ -46,7 +46,7 @@ fn empty_nodes_found_no_cluster_beside_a_database_whose_replicator_hangs() {
     cluster.nodes[2].start();
     let prometheus = Prometheus::with_alerts(&cluster);
     prometheus.wait_for_alert("NodeNotMember");
-    wait::until("the status names the peer", RECOVERY_TIMEOUT, || {
+    wait::until("the status names the peer", || {
         assert!(!cluster.nodes.iter().any(ClusterNode::is_ready));
         let status = cluster.nodes[1].run("cluster status");
         status.contains("may have data").then_some(())
@@ -58,7 +58,7 @@ fn empty_nodes_found_no_cluster_beside_a_database_whose_replicator_hangs() {
 
 #[test]
 fn cluster_of_rebuilt_nodes_yields_to_the_survivor_and_its_points_can_be_merged() {
-    let mut cluster = start_with_points(Cluster::new(3));
+    let mut cluster = start_with_points(Cluster::new(3).with_elections());
     let prometheus = Prometheus::with_alerts(&cluster);
     cluster.nodes[0].kill();
     for index in [1, 2] {
@@ -71,7 +71,7 @@ fn cluster_of_rebuilt_nodes_yields_to_the_survivor_and_its_points_can_be_merged(
     cluster.create_database_via(1, "young");
     cluster.client(1).write("d", &points(100..150));
     cluster.client(1).write("young", &points(0..1));
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         assert_mentions(&cluster.client(1).get("/health").text(), "founded without");
     });
     prometheus.wait_for_alert("ClusterUnconfirmed");
@@ -115,7 +115,7 @@ fn older_standalone_node_takes_over_from_a_cluster_that_was_founded_without_it()
 
 #[test]
 fn node_of_the_old_cluster_yields_to_one_that_was_restored_without_it() {
-    let mut cluster = start_with_points(Cluster::new(3));
+    let mut cluster = start_with_points(Cluster::new(3).with_elections());
     cluster.nodes[0].run("backup --to backup");
     cluster.nodes.iter_mut().for_each(ClusterNode::kill);
     cluster.nodes[0].restore("backup".as_ref());
@@ -134,7 +134,7 @@ fn empty_database_without_its_replicator_does_not_prevent_founding() {
     cluster.nodes[0].start_database();
     cluster.nodes[1..].iter_mut().for_each(ClusterNode::start);
     cluster.nodes[1].wait_for_state("member");
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let health = cluster.client(1).get("/health").text();
         assert_mentions(&health, &cluster.nodes[0].address);
     });
@@ -142,13 +142,13 @@ fn empty_database_without_its_replicator_does_not_prevent_founding() {
 
 #[test]
 fn member_that_is_restored_from_a_backup_serves_nothing_until_it_is_emptied() {
-    let mut cluster = start_with_points(Cluster::new(3));
+    let mut cluster = start_with_points(Cluster::new(3).with_elections());
     cluster.nodes[2].run("backup --to backup");
     cluster.change_schema(0, "d", "DELETE FROM m WHERE time < 10");
     cluster.nodes[2].restore("backup".as_ref());
     cluster.client(0).write("d", &points(100..200));
     cluster.nodes[2].start();
-    wait::until("the node names the remedy", RECOVERY_TIMEOUT, || {
+    wait::until("the node names the remedy", || {
         assert!(!cluster.nodes[2].is_ready());
         let status = cluster.nodes[2].run("cluster status");
         status.contains("Bring a node back").then_some(())

@@ -10,7 +10,7 @@ use crate::{COUNT, assert_mentions, points, start_with_points};
 
 /// Damages a member, and follows the advice with which it refuses to start, which is to move `directories` aside.
 fn assert_advice_keeps_undelivered_points(directories: &[&str], damage: impl FnOnce(&Path)) {
-    let mut cluster = start_with_points(Cluster::on_own_addresses(3));
+    let mut cluster = start_with_points(Cluster::on_own_addresses(3).with_elections());
     let member = &mut cluster.nodes[2];
     member.kill_replicator();
     member.client().write("d", &points(100..150));

@@ -1,6 +1,6 @@
 //! A node that its peers cannot reach says so itself.
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::{Cluster, privileges, wait};
 
 fn status(node: &ClusterNode) -> String {
@@ -8,13 +8,13 @@ fn status(node: &ClusterNode) -> String {
 }
 
 fn wait_for_text(words: &str, read: impl Fn() -> String) {
-    wait::within(RECOVERY_TIMEOUT, || read().contains(words).then_some(()));
+    wait::within(wait::DEADLINE, || read().contains(words).then_some(()));
     crate::assert_mentions(&read(), words);
 }
 
 #[test]
 fn node_that_receives_no_writes_lists_that_as_a_problem_until_it_does() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     let _held_port = crate::move_off_main_address(&mut cluster.nodes[1]);
     cluster.set_peers(&[0, 1]);
     for node in &mut cluster.nodes {
@@ -35,7 +35,7 @@ fn node_that_receives_no_writes_lists_that_as_a_problem_until_it_does() {
     node.kill_database();
     node.sandbox.unset("server", "bind_address");
     node.start_database();
-    wait::until("no problem remains", RECOVERY_TIMEOUT, || {
+    wait::until("no problem remains", || {
         let text = status(node);
         (text.contains("is the leader") && !text.contains('!')).then_some(())
     });
@@ -44,7 +44,7 @@ fn node_that_receives_no_writes_lists_that_as_a_problem_until_it_does() {
 /// A node whose `/etc/hosts` is as Debian writes it, and does not know its peer.
 fn node_on_debian() -> ClusterNode {
     privileges::require_namespaces();
-    let mut node = Cluster::new(1).nodes.remove(0);
+    let mut node = Cluster::new(1).with_elections().nodes.remove(0);
     let hosts = node.sandbox.path().join("hosts");
     std::fs::write(&hosts, "127.0.0.1 localhost\n127.0.1.1 node1.test node1\n").unwrap();
     // Without a name server, no request for the peer's name leaves the machine.

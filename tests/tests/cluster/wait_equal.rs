@@ -1,6 +1,6 @@
 //! When `cluster status --wait-equal` succeeds, the next node may be stopped. It flushes only what it must.
 
-use process_tests::cluster::{RECOVERY_TIMEOUT, wipe};
+use process_tests::cluster::wipe;
 use process_tests::{Cluster, WriterPool, wait};
 
 use crate::rolling::{WAIT_EQUAL, restart};
@@ -14,7 +14,7 @@ fn restart_without_raft_log(cluster: &mut Cluster, index: usize) {
 
 #[test]
 fn rolling_restart_that_loses_each_raft_log_keeps_a_majority() {
-    let mut cluster = start_with_points(Cluster::new(3));
+    let mut cluster = start_with_points(Cluster::new(3).with_elections());
     // The restarted node itself knows least, and another one may remember an old heartbeat.
     for (restarted, asked) in [(0, 0), (1, 2), (2, 2)] {
         cluster.nodes[restarted].run("cluster drain");
@@ -34,7 +34,7 @@ fn two_equal_nodes_pass_until_one_cannot_vote_and_no_leader_is_left() {
 
     let cannot_vote = format!("{}: cannot vote until", cluster.nodes[1].address);
     for node in &cluster.nodes {
-        let refusal = wait::until("the data is equal", RECOVERY_TIMEOUT, || {
+        let refusal = wait::until("the data is equal", || {
             let refusal = node.refusal("cluster status --wait-equal 0");
             refusal.contains(": equal").then_some(refusal)
         });
@@ -48,7 +48,7 @@ fn two_equal_nodes_pass_until_one_cannot_vote_and_no_leader_is_left() {
 }
 
 fn start_without_timed_flushes(count: usize) -> Cluster {
-    let mut cluster = Cluster::new(count);
+    let mut cluster = Cluster::new(count).with_elections();
     cluster.set("flush", "interval_secs", "3600");
     let cluster = start_with_points(cluster);
     cluster.nodes[0].run(WAIT_EQUAL);
@@ -83,7 +83,7 @@ fn waiting_for_a_silent_node_flushes_and_compares_the_others_only_at_the_timeout
 fn repeated_comparison_flushes_later_writes_only_if_they_overwrite_compared_ones() {
     let cluster = start_without_timed_flushes(2);
     let compare = |as_of: &str| {
-        wait::eventually(RECOVERY_TIMEOUT, || {
+        wait::eventually(|| {
             let target = format!("/cluster/replicas?flush=true&will_repeat=true&as_of={as_of}");
             let replicas = cluster.client(0).get(&target).json();
             assert_eq!(replicas["peers"][0]["state"], "equal");

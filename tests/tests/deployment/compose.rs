@@ -13,7 +13,6 @@ use serde_json::Value;
 
 use crate::{drop_in, sql};
 
-const TIMEOUT: Duration = Duration::from_secs(120);
 /// The time for which a node is disconnected.
 const OUTAGE_DURATION: Duration = Duration::from_secs(20);
 /// The size limit for the replicator image, in MB. Debian accounts for half of it.
@@ -69,7 +68,7 @@ impl<S: ServiceRunner> Deployment<S> {
             .start(&[&["secret"][..], extra_services, &NODE_SERVICES[..]].concat());
         if profile == "tls" {
             let ca_file = tempfile::NamedTempFile::new().unwrap();
-            let authority = wait::until("certificates", TIMEOUT, || {
+            let authority = wait::until("certificates", || {
                 let file = "/var/lib/hyperbytedb-tls/authority.pem";
                 let output = deployment.services.exec("node1", &["cat", file]).output();
                 output.ok().filter(|output| output.status.success())
@@ -77,7 +76,7 @@ impl<S: ServiceRunner> Deployment<S> {
             std::fs::write(&ca_file, authority.stdout).unwrap();
             deployment.authority = Some(ca_file);
         }
-        wait::until("a database can be created", TIMEOUT, || {
+        wait::until("a database can be created", || {
             deployment.query(8086, "CREATE DATABASE demo")
         });
         eprintln!("{profile}: a cluster after {:?}", start.elapsed());
@@ -131,7 +130,7 @@ impl<S: ServiceRunner> Deployment<S> {
 
     /// Waits until Prometheus has failed to find the nodes' CA certificate, so that the test covers its retry.
     fn wait_for_missing_ca_error(&self) {
-        wait::until("Prometheus lacks the CA certificate", TIMEOUT, || {
+        wait::until("Prometheus lacks the CA certificate", || {
             let metrics = self.curl(&["http://localhost:9090/metrics"])?;
             let prefix = "prometheus_target_scrape_pools_failed_total ";
             let failure_count = metrics.lines().find_map(|line| line.strip_prefix(prefix))?;
@@ -141,7 +140,7 @@ impl<S: ServiceRunner> Deployment<S> {
 
     /// Waits until Prometheus can scrape all processes.
     fn wait_for_targets(&self) {
-        wait::until("all targets are up", TIMEOUT, || {
+        wait::until("all targets are up", || {
             let url = "http://localhost:9090/api/v1/query?query=sum(up)";
             let response: Value = serde_json::from_str(&self.curl(&[url])?).ok()?;
             let up = response["data"]["result"][0]["value"][1].as_str()?;
@@ -150,7 +149,7 @@ impl<S: ServiceRunner> Deployment<S> {
     }
 
     fn wait_for_rows(&self, port: u16, count: u64) {
-        wait::until("all points are there", TIMEOUT, || {
+        wait::until("all points are there", || {
             let response = self.query(port, "SELECT count(v) FROM m")?;
             let actual = response["results"][0]["series"][0]["values"][0][1].as_u64();
             (actual == Some(count)).then_some(())
@@ -183,7 +182,7 @@ impl<S: ServiceRunner> Deployment<S> {
         let status = ["hyperbytedb", "cluster", "status", "--wait-equal", "60"];
         tools::run(&mut self.services.exec("node1", &status));
         self.wait_for_targets();
-        wait::until("it is healthy", TIMEOUT, || {
+        wait::until("it is healthy", || {
             self.services.is_healthy("node1").then_some(())
         });
     }
@@ -194,7 +193,7 @@ impl<S: ServiceRunner> Deployment<S> {
         self.wait_for_rows(8286, 1);
         let compact = ["hyperbytedb", "compact", "--wait"];
         tools::run(&mut self.services.exec("node1", &compact));
-        wait::until("a file in the bucket", TIMEOUT, || {
+        wait::until("a file in the bucket", || {
             let list = ["find", "hyperbytedb/node-1/data"];
             let listed = self.services.exec("s3", &list).output().unwrap().stdout;
             let listed = String::from_utf8_lossy(&listed);
@@ -226,7 +225,7 @@ impl<S: ServiceRunner> Deployment<S> {
     /// Checks the cluster with HTTPS on all connections.
     fn check_tls(&self) {
         // Retry the write: two nodes are enough to form the cluster, so this one may not have joined yet.
-        wait::until("the second node takes a point", TIMEOUT, || {
+        wait::until("the second node takes a point", || {
             self.write(8186, "m v=1 1").then_some(())
         });
         self.wait_for_rows(8286, 1);
@@ -333,7 +332,7 @@ fn check_slim_node(shell: sql::Shell) {
          admin compact --wait
          docker restart hyperbytedb",
     );
-    wait::until("the slim node is ready again", TIMEOUT, || {
+    wait::until("the slim node is ready again", || {
         let health = "docker exec hyperbytedb hyperbytedb health --ready >/dev/null 2>&1; echo $?";
         (shell(&format!("set +e; {health}")).trim() == "0").then_some(())
     });

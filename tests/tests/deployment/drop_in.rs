@@ -2,13 +2,10 @@
 //! container test in `compose`, whose Docker engine and images they share.
 
 use std::fs;
-use std::time::Duration;
 
 use process_tests::compose::docker::DockerRunner;
 use process_tests::{InfluxDb, wait};
 use tempfile::TempDir;
-
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 const DEFAULT_IMAGE: &str = "hyperbytedb";
 const DROP_IN_IMAGE: &str = "hyperbytedb-drop-in";
@@ -116,7 +113,7 @@ impl<'a> Project<'a> {
 
     /// Repeats a command until its output contains `expected`.
     fn wait_for(&self, command: &str, expected: &str) {
-        let found = wait::within(TIMEOUT, || {
+        let found = wait::within(wait::DEADLINE, || {
             self.run(&format!("{command} || true"))
                 .contains(expected)
                 .then_some(())

@@ -6,19 +6,17 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
-use std::process::Command;
 use std::time::Duration;
 
 use process_tests::compose::docker::DockerRunner;
 use process_tests::machines::debian_root;
 use process_tests::manual::{CodeBlock, assert_output_matches, page_blocks};
-use process_tests::{Checkout, MachineGroup, binary, privileges, tools, wait};
+use process_tests::{Checkout, MachineGroup, binary, environment, privileges, tools, wait};
 
 use crate::packaging::find_packages;
 use crate::sql::Shell;
 
 const BUILD_TIMEOUT: Duration = Duration::from_secs(2 * 3600);
-const START_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Like `cargo build`, it leaves exactly the programs that were asked for in `target/release`, but takes them from the
 /// directory `$PROGRAMS`. It notes each build in the file `builds`.
@@ -59,7 +57,7 @@ fn check_readme_example(shell: Shell) {
         .filter(|pair| is_request(&pair[0]))
         .collect();
     assert!(steps.iter().any(|pair| pair[0].text.contains("/sql")));
-    wait::until("the node creates a database", START_TIMEOUT, || {
+    wait::until("the node creates a database", || {
         let create = "curl -s http://127.0.0.1:8086/query -d 'q=CREATE DATABASE first' || true";
         shell(create)
             .contains(r#"{"statement_id":0}"#)
@@ -158,14 +156,14 @@ fn make_run_answers_the_readme_as_root() {
         address.split_once(':').unwrap().1,
     );
     let _running = tools::start(&mut run, &log);
-    wait::until("make run has built the node", BUILD_TIMEOUT, || {
+    wait::until_within("make run has built the node", BUILD_TIMEOUT, || {
         let log = fs::read_to_string(&log).unwrap();
         assert!(!log.contains("make: ***"), "{log}");
         log.contains("Stop it with Ctrl-C").then_some(())
     });
     check_readme_example(&|commands| {
         let commands = commands.replace("127.0.0.1:8086", &address);
-        tools::run(Command::new("sh").args(["-ec", &commands]))
+        tools::run(environment::command("sh").args(["-ec", &commands]))
     });
 }
 

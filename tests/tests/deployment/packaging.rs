@@ -2,13 +2,11 @@
 //! tarball.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
 
 use process_tests::first_pages::{Installation, PASSWORD};
 use process_tests::machines::debian_root;
 use process_tests::manual::{CodeBlock, IsolatedShell, WAIT_UNTIL_READY, page_blocks};
-use process_tests::{Checkout, MachineGroup, privileges, tools, wait};
+use process_tests::{Checkout, MachineGroup, environment, privileges, tools, wait};
 
 use crate::sql;
 
@@ -28,21 +26,21 @@ fn tarball_is_reproducible_and_relocatable_in_namespace() {
     let pack = || {
         let output = tools::run(checkout.script("tarball").env("LEVEL", "1"));
         let file = checkout.path().join(output.trim());
-        let checksum = tools::run(Command::new("sha256sum").arg(&file));
+        let checksum = tools::run(environment::command("sha256sum").arg(&file));
         (file, checksum)
     };
     let (file, checksum) = pack();
     assert_eq!(pack().1, checksum);
     let temp_dir = tempfile::tempdir().unwrap();
     let unpack_args = ["--strip-components=1", "--directory"];
-    let mut tar = Command::new("tar");
+    let mut tar = environment::command("tar");
     tools::run(
         tar.args(unpack_args)
             .arg(temp_dir.path())
             .arg("-xf")
             .arg(&file),
     );
-    let mut unpacked = Command::new(temp_dir.path().join("hyperbytedb"));
+    let mut unpacked = environment::command(temp_dir.path().join("hyperbytedb"));
     let output = tools::run(unpacked.arg("version"));
     assert_eq!(
         output,
@@ -100,14 +98,14 @@ fn packages_of_another_build_have_another_version_and_replace_the_earlier_files(
 fn run_in_chroot(root: &Path, command: &str) -> String {
     let root = root.display();
     let script = format!("mount -t proc proc {root}/proc && exec chroot {root} sh -ec '{command}'");
-    tools::run(Command::new("unshare").args(["--mount", "bash", "-c", &script]))
+    tools::run(environment::command("unshare").args(["--mount", "bash", "-c", &script]))
 }
 
 /// Creates a signed repository with the packages.
 fn publish_repository(checkout: &Checkout) {
     let keys = tempfile::tempdir().unwrap();
     let generate = ["--batch", "--passphrase", "", "--quick-generate-key"];
-    let mut gpg = Command::new("gpg");
+    let mut gpg = environment::command("gpg");
     gpg.env("GNUPGHOME", keys.path()).args(generate);
     tools::run(gpg.args(["packages@localhost", "ed25519", "sign", "never"]));
     let signing_env = [("REPOSITORY_KEY", "packages@localhost")];
@@ -209,7 +207,7 @@ fn check_package_lifecycle(root: &Path) {
     sql::check_confined_engine(&shell, &shell, node_pid.trim().parse().unwrap());
     // A minimal system has no such program.
     shell("rm -f /bin/kill; systemctl reload hyperbytedb");
-    wait::until("the node gets the signal", Duration::from_secs(60), || {
+    wait::until("the node gets the signal", || {
         let log = shell("journalctl --unit hyperbytedb");
         log.contains("SIGHUP").then_some(())
     });
@@ -239,7 +237,7 @@ fn install_from_tarball(dist_dir: &Path, root: &Path) {
         std::fs::copy(dist_dir.join(program), unpacked.join(program)).unwrap();
     }
     let units = process_tests::tests_path("../deploy/systemd");
-    let mut copy = Command::new("cp");
+    let mut copy = environment::command("cp");
     tools::run(copy.arg("-r").arg(units).arg(&unpacked));
     let machine = MachineGroup::boot(root, 1);
     let blocks = page_blocks("docs/reference/install.md");
@@ -455,7 +453,7 @@ fn systemd_units_are_valid() {
         let text = text.replace("ExecStart=/usr/bin/hyperbytedb", "ExecStart=/bin/true ");
         let path = temp_dir.path().join(name);
         std::fs::write(&path, text).unwrap();
-        let output = tools::run(Command::new(&analyze).arg("verify").arg(&path));
+        let output = tools::run(environment::command(&analyze).arg("verify").arg(&path));
         assert!(!output.contains(name), "{output}");
     }
 }
@@ -465,9 +463,9 @@ fn systemd_units_are_valid() {
 fn certificate_of_the_compose_cluster_passes_strict_verification() {
     let directory = tempfile::tempdir().unwrap();
     let script = process_tests::tests_path("../deploy/certificates.sh");
-    tools::run(Command::new("sh").arg(script).arg(directory.path()));
+    tools::run(environment::command("sh").arg(script).arg(directory.path()));
 
-    let mut verify = Command::new("openssl");
+    let mut verify = environment::command("openssl");
     verify.args(["verify", "-x509_strict", "-CAfile", "authority.pem"]);
     tools::run(verify.arg("certificate.pem").current_dir(directory.path()));
 }
@@ -476,7 +474,7 @@ fn certificate_of_the_compose_cluster_passes_strict_verification() {
 fn docker_context_has_sources_and_no_local_files_as_root() {
     privileges::require_root();
     let script = process_tests::tests_path("../scripts/check-docker-context");
-    tools::run(Command::new(script).arg(Checkout::fresh().path()));
+    tools::run(environment::build_command(script).arg(Checkout::fresh().path()));
 }
 
 /// CI workflows cannot run here, but the targets that they call must exist.

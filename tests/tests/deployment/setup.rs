@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Output;
 
 use process_tests::machines::debian_root;
-use process_tests::{Checkout, MachineGroup, tools};
+use process_tests::{Checkout, MachineGroup, environment, tools};
 
 /// Makes `release.tar.gz` like chDB's own archive, in which headers follow the library. Replaces the steps that have
 /// nothing to do with the library.
@@ -56,7 +56,7 @@ fn installing_packages_leaves_every_service_as_it_was_as_root() {
     let prepare = "mkdir srv/packages; cp \"$0\"/*.deb srv/packages; cp \"$1\" root
         echo 'deb [trusted=yes] file:/srv/packages ./' >etc/apt/sources.list
         cd srv/packages; apt-ftparchive packages . >Packages";
-    let mut shell = std::process::Command::new("sh");
+    let mut shell = environment::command("sh");
     shell.args(["-ec", prepare]).arg(downloads);
     shell.arg(process_tests::tests_path("../scripts/lib/packages.sh"));
     tools::run(shell.current_dir(root.path()));

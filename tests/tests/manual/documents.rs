@@ -4,9 +4,8 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, environment, tools};
 
 /// All configuration keys, as printed by the binary.
 fn config_keys() -> Vec<String> {
@@ -241,7 +240,7 @@ fn packaged_manual_has_every_page_and_no_broken_link() {
     let repository = process_tests::tests_path("..");
     let package = tempfile::tempdir().unwrap();
 
-    tools::run(Command::new(repository.join("scripts/manual")).arg(package.path()));
+    tools::run(environment::command(repository.join("scripts/manual")).arg(package.path()));
 
     assert_eq!(
         documents(package.path()).len(),

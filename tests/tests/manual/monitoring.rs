@@ -1,10 +1,9 @@
 //! `docs/reference/operating.md`: the scrape configuration for Prometheus.
 
 use std::fs;
-use std::process::Command;
 
 use process_tests::manual::page_blocks;
-use process_tests::tools;
+use process_tests::{environment, tools};
 
 #[test]
 fn scrape_config_is_valid_and_has_jobs_used_by_alerts() {
@@ -19,7 +18,11 @@ fn scrape_config_is_valid_and_has_jobs_used_by_alerts() {
     fs::copy(&rules, directory.path().join("alerts.yml")).unwrap();
     let file = directory.path().join("prometheus.yml");
     fs::write(&file, &block.text).unwrap();
-    tools::run(Command::new(promtool).args(["check", "config"]).arg(file));
+    tools::run(
+        environment::command(promtool)
+            .args(["check", "config"])
+            .arg(file),
+    );
     let rules = fs::read_to_string(rules).unwrap();
     for rule in rules.split("job=\\\"").skip(1) {
         let job = rule.split('\\').next().unwrap();

@@ -1,13 +1,11 @@
 //! Follows the README's quick start, and the guide's first pages, after `make run` in a fresh clone.
 //! `deployment/packaging.rs` follows the same pages with the packages.
 
-use std::process::Command;
-
 use process_tests::first_pages::Installation;
 use process_tests::manual::{IsolatedShell, duckdb, page_blocks};
-use process_tests::{binary, tools};
+use process_tests::{binary, environment, tools};
 
-/// `make run` gets a process group, as on a terminal. It keeps the real home directory, which has the caches.
+/// `make run` gets a process group, as on a terminal.
 const FROM_SOURCE: Installation<'static> = Installation {
     tag: "clone",
     config_path: "node.toml",
@@ -15,7 +13,7 @@ const FROM_SOURCE: Installation<'static> = Installation {
     password_path: "~/password",
     start: r#"
         set -m
-        HOME=$REAL_HOME make --old-file=setup run BUILD=true TARGET=target >~/node.log 2>&1 &
+        make --old-file=setup run BUILD=true TARGET=target >~/node.log 2>&1 &
         node=$!
         set +m
         until hyperbytedb health --ready $(test -f node.toml && echo --config node.toml) >/dev/null 2>&1; do
@@ -26,15 +24,14 @@ const FROM_SOURCE: Installation<'static> = Installation {
 };
 
 /// Gives the reader a home directory for the login and the backups, and no variable that names a node.
-const ENTER_CLONE: &str =
-    "REAL_HOME=$HOME; export HOME=$PWD; unset HYPERBYTEDB_URL XDG_CONFIG_HOME; cd hyperbytedb";
+const ENTER_CLONE: &str = "export HOME=$PWD; unset HYPERBYTEDB_URL XDG_CONFIG_HOME; cd hyperbytedb";
 
 /// A shell whose directory has a clone, with the programs that `make run` would compile.
 fn shell_with_clone() -> IsolatedShell {
     let shell = IsolatedShell::create();
     let tree = shell.path().join("hyperbytedb");
     let repository = process_tests::tests_path("..");
-    let mut clone = Command::new("git");
+    let mut clone = environment::build_command("git");
     clone.args(["clone", "--quiet", "--no-tags"]);
     tools::run(clone.arg(&repository).arg(&tree));
 

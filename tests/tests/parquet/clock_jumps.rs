@@ -1,7 +1,5 @@
 //! An export that runs while the node's clock is far ahead keeps all points, and follows the node again afterwards.
 
-use std::time::Duration;
-
 use process_tests::clock::FakeClock;
 use process_tests::{Node, Sandbox, wait};
 use serde_json::json;
@@ -45,7 +43,7 @@ impl Times {
         };
         let set_clock = |seconds, visible_count| {
             clock.set(seconds);
-            wait::eventually(Duration::from_secs(30), || {
+            wait::eventually(|| {
                 assert_eq!(
                     node.client().rows("db", "SELECT v FROM m").len(),
                     visible_count

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::{Command, Output};
 
 use process_tests::s3_service::S3Service;
-use process_tests::{Node, Sandbox, tools};
+use process_tests::{Node, Sandbox, environment, tools};
 use serde_json::{Value, json};
 
 use super::engines::QueryEngine;
@@ -282,7 +282,12 @@ fn expired_days_of_earlier_version_are_repaired_without_loss() {
     let fixture = ExportedNode::start();
     let old_copy = process_tests::tests_path("tests/parquet/old_copy");
     let location = fixture.sandbox.path().join("copy");
-    tools::run(Command::new("cp").arg("-r").arg(old_copy).arg(&location));
+    tools::run(
+        environment::command("cp")
+            .arg("-r")
+            .arg(old_copy)
+            .arg(&location),
+    );
     // Edit the export's state file so that it refers to this node's database.
     let listing = fixture
         .node

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use process_tests::random::{SeededRng, seed_or};
-use process_tests::{setting, tools};
+use process_tests::{environment, setting, tools};
 use serde_json::Value;
 
 use super::copy::{DAY_US, ExportedNode, now_us};
@@ -243,7 +243,7 @@ impl CopyModel {
 
     fn date(&self, age: i64) -> String {
         let time = format!("@{}", self.day_start(age) / 1_000_000);
-        let mut date = std::process::Command::new("date");
+        let mut date = environment::command("date");
         tools::run(date.args(["-u", "+%F", "-d", &time]))
             .trim()
             .to_string()

@@ -1,7 +1,5 @@
 //! After a correction, every reader and every copy of the data agrees with a database that was written correctly.
 
-use std::time::Duration;
-
 use process_tests::client::url_encode;
 use process_tests::cluster::wipe;
 use process_tests::mirror::MirrorObjects;
@@ -115,7 +113,7 @@ fn assert_answers_agree(node: &Node) {
 
 fn wait_for_summaries(node: &Node) {
     let explain = "EXPLAIN ANALYZE SELECT sum(v) FROM m GROUP BY h";
-    wait::until("summaries are read", Duration::from_secs(60), || {
+    wait::until("summaries are read", || {
         let plan = node.client().query("corrected", explain).to_string();
         let (_, count) = plan.split_once("summarized_rows: ")?;
         (!count.starts_with('0')).then_some(())
@@ -174,7 +172,7 @@ fn assert_copies_agree(
     assert_answers_agree(&restored.start());
 
     mirror.wait_until_equal_to(sandbox, node.client());
-    wait::until("the manifest's tombstones", Duration::from_secs(60), || {
+    wait::until("the manifest's tombstones", || {
         let has_none = mirror.manifest()["tombstones"].as_array()?.is_empty();
         (has_none == is_purged).then_some(())
     });

@@ -2,9 +2,9 @@
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdout, Stdio};
 
-use process_tests::{setting, tools};
+use process_tests::{environment, setting, tools};
 use serde_json::{Map, Value};
 
 const MANUAL: &str = include_str!("../../../docs/reference/parquet.md");
@@ -45,7 +45,7 @@ impl QueryEngine {
 
     pub fn start(name: &'static str, environment: &str, library: Option<&Path>) -> Self {
         let python = tools::python(environment);
-        let mut process = Command::new(python)
+        let mut process = environment::command(python)
             .arg(process_tests::tests_path("tests/parquet/query_engine.py"))
             .arg(name)
             .args(library)

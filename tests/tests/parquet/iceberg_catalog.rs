@@ -1,7 +1,6 @@
 //! Engines find the Iceberg tables through the REST catalog of the node.
 
 use std::fs;
-use std::time::Duration;
 
 use process_tests::client::url_encode;
 use process_tests::node::quote_path;
@@ -183,11 +182,9 @@ fn tables_are_visible_only_while_the_user_may_read_their_database() {
     assert_eq!(catalog.responses(ALICE, "db"), missing);
     catalog.run("DROP USER alice");
     assert_error(&catalog.get(ALICE, "namespaces"), 401, "NotAuthorized");
-    let log = wait::until(
-        "the last request is logged",
-        Duration::from_secs(30),
-        || Some(catalog.sandbox.log()).filter(|log| log.contains("\" 401 ")),
-    );
+    let log = wait::until("the last request is logged", || {
+        Some(catalog.sandbox.log()).filter(|log| log.contains("\" 401 "))
+    });
     assert!(!log.contains("sesame") && !log.contains(ALICE_JWT), "{log}");
 }
 

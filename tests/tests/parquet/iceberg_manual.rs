@@ -3,11 +3,9 @@
 mod trino;
 mod trino_cluster;
 
-use std::process::Command;
-
 use process_tests::client::url_encode;
 use process_tests::manual::page_blocks;
-use process_tests::{Node, Reply, S3Service, Sandbox, binary, tools};
+use process_tests::{Node, Reply, S3Service, Sandbox, binary, environment, tools};
 use serde_json::{Value, json};
 
 use crate::iceberg::readers::IcebergReader;
@@ -67,13 +65,12 @@ impl DocumentedNode {
         fixture.write("demo", "", WEATHER);
         let commands = fixture.examples("sh node").concat();
         tools::run(
-            Command::new("bash")
+            environment::command("bash")
                 .arg("-euc")
                 .arg(format!("hyperbytedb() {{ \"$0\" \"$@\"; }}\n{commands}"))
                 .arg(binary::hyperbytedb())
                 .env("HYPERBYTEDB_URL", fixture.node.url())
-                .env("XDG_CONFIG_HOME", "/nonexistent")
-                .env("no_proxy", "*"),
+                .env("XDG_CONFIG_HOME", "/nonexistent"),
         );
         fixture
     }

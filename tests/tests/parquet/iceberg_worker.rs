@@ -15,7 +15,8 @@ use process_tests::node::quote_path;
 use process_tests::{Client, S3Service, Sandbox, wait};
 use serde_json::{Value, json};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// Well below the minute after which the worker refreshes its status anyway.
+const STATUS_DEADLINE: Duration = Duration::from_secs(30);
 
 fn location(sandbox: &Sandbox) -> PathBuf {
     sandbox.path().join("tables")
@@ -49,13 +50,13 @@ fn row_count(sandbox: &Sandbox, table: &str) -> Option<u64> {
 }
 
 fn wait_for_rows(sandbox: &Sandbox, table: &str, rows: u64) {
-    wait::until(&format!("{rows} rows in {table}"), TIMEOUT, || {
+    wait::until(&format!("{rows} rows in {table}"), || {
         (row_count(sandbox, table) == Some(rows)).then_some(())
     });
 }
 
 fn wait_for_status(client: &Client, description: &str, holds: impl Fn(&Value) -> bool) -> Value {
-    wait::until(description, TIMEOUT, || {
+    wait::until_within(description, STATUS_DEADLINE, || {
         Some(client.get("/api/v1/iceberg").json()).filter(&holds)
     })
 }
@@ -217,7 +218,7 @@ fn hanging_upload_blocks_no_change_and_its_request_is_answered_at_shutdown() {
     client.write("d", "m v=1 1000");
     let requester = Client::new(node.url());
     let request = thread::spawn(move || export_now(&requester));
-    uploads.recv_timeout(TIMEOUT).unwrap();
+    uploads.recv_timeout(wait::DEADLINE).unwrap();
 
     client.write("d", "m v=2 2000\nm,new=tag w=3 3000");
     let _deleted = client.query("d", "DELETE FROM m WHERE time = 1000");

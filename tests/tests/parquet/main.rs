@@ -16,10 +16,7 @@ mod iceberg_worker;
 mod ownership;
 mod ownership_model;
 
-use std::process::Command;
-use std::time::Duration;
-
-use process_tests::{Node, Sandbox, tools, wait};
+use process_tests::{Node, Sandbox, environment, tools, wait};
 
 use self::engines::{QueryEngine, spark_time_conversion};
 
@@ -54,7 +51,7 @@ fn pyarrow_and_duckdb_read_data_files() {
     client.run("CREATE DATABASE db");
     client.write("db", &points());
     // A request is flushed as a whole, into one file per day.
-    wait::until("the flush", Duration::from_secs(30), || {
+    wait::until("the flush", || {
         let files = sandbox.data_files(".parquet");
         let days: Vec<_> = files.iter().filter_map(|file| file.parent()).collect();
         (days.len() >= 2 && days.first() != days.last()).then_some(())
@@ -63,7 +60,7 @@ fn pyarrow_and_duckdb_read_data_files() {
     let root = sandbox.data_dir();
     for reader in ["pyarrow_reads.py", "duckdb_reads.py"] {
         let program = process_tests::tests_path(&format!("tests/parquet/{reader}"));
-        let mut command = Command::new(&python);
+        let mut command = environment::command(&python);
         // -B: writes no bytecode to the source tree.
         command.arg("-B").arg(&program).arg(&root);
         let output = tools::run(&mut command);
@@ -115,7 +112,7 @@ fn reading_the_listed_files_gives_the_same_results_as_querying_the_node() {
         let text = String::from_utf8_lossy(&listed.stdout);
         let sum = "print(len(r), round(r['f'].sum()), r['i'].sum())";
         let program = format!("text = {text:?}\n{reader}\n{sum}");
-        let actual = tools::run(Command::new(&python).args(["-c", &program]));
+        let actual = tools::run(environment::command(&python).args(["-c", &program]));
         let query = "SELECT count(f), sum(f), sum(i) FROM m WHERE time < 1600090000000000000";
         let rows = client.rows("db", query);
         let [_, count, float_sum, integer_sum] = rows[0].as_slice() else {
@@ -211,7 +208,7 @@ fn sql_from_files_command_has_an_exact_end_and_treats_missing_tags_as_empty() {
     let program =
         format!("import polars as pl\nprint(({expression}).collect().sort('time')['u'].to_list())");
     let python = tools::python("duckdb-oldest");
-    let actual = tools::run(Command::new(python).args(["-Wignore", "-c", &program]));
+    let actual = tools::run(environment::command(python).args(["-Wignore", "-c", &program]));
     assert_eq!(actual, "['', '', 'b']\n");
 
     let rejected = files("cased", "duckdb").output().expect("it runs");
@@ -244,7 +241,7 @@ fn repeated_parquet_export_reflects_new_writes_and_deletes() {
               WHERE measurement = ? GROUP BY 1 ORDER BY 1'\n\
          for row in duckdb.execute(q, [files, 'm']).fetchall(): print(*row)"
     );
-    let exported_days = || tools::run(Command::new(&python).args(["-c", &read_script]));
+    let exported_days = || tools::run(environment::command(&python).args(["-c", &read_script]));
     let node_days = || {
         let rows = client.rows(
             "db",

@@ -3,15 +3,10 @@
 
 mod changes;
 
-use std::time::Duration;
-
 use process_tests::client::url_encode;
 use process_tests::compare::{json_equal, nearly_equal};
 use process_tests::{Client, Cluster, InfluxDb, Sandbox, wait};
 use serde_json::Value;
-
-/// How long a test waits for an event, or for a backfill to get further.
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 const SECOND: i64 = 1_000_000_000;
 const MINUTE: i64 = 60 * SECOND;
@@ -64,7 +59,7 @@ fn wait_for_state(client: &Client, query: &str, state: &str) -> Value {
     loop {
         let before = positions(client);
         let mut last = Value::Null;
-        let reached = wait::within(TIMEOUT, || {
+        let reached = wait::within(wait::DEADLINE, || {
             last = backfill_status(client, query);
             (last["state"] == state).then_some(())
         });
@@ -265,7 +260,7 @@ const MINUTELY_CQ: &str = "CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN SELECT 
 
 /// Waits until the backfill has made some progress.
 fn wait_for_progress(client: &Client) -> String {
-    wait::until("it has begun", TIMEOUT, || {
+    wait::until("it has begun", || {
         let status = backfill_status(client, "q");
         assert_ne!(status["state"], "finished", "too early for the test");
         let computed = status["computed_until"].as_str()?.to_string();
@@ -317,7 +312,7 @@ fn backfill_resumes_after_kill() {
 #[test]
 fn backfill_fails_over_to_other_node() {
     let count = 20_000;
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("continuous_queries", "run_interval", "\"100ms\"");
     let mut cluster = cluster.start_all();
     cluster.create_database("d");

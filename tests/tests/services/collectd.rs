@@ -5,7 +5,6 @@ mod datagrams;
 
 use std::fs;
 use std::net::UdpSocket;
-use std::time::Duration;
 
 use process_tests::node::quote_path;
 use process_tests::{Client, InfluxDb, Sandbox, random, setting, tools, wait};
@@ -13,7 +12,6 @@ use serde_json::Value;
 
 use self::datagrams::{AUTH_FILE, DatagramGenerator};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// Few enough to fit into a socket's receive buffer.
 const DATAGRAMS_PER_BURST: usize = 40;
 
@@ -42,7 +40,7 @@ fn ingest(
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let received_bytes = || client.statistic("collectd", "bytesRx");
     // InfluxDB answers HTTP requests before it opens its listeners. A datagram of one byte stores nothing.
-    let mut sent_bytes = wait::until("the listener is open", TIMEOUT, || {
+    let mut sent_bytes = wait::until("the listener is open", || {
         socket.send_to(&[0], address).unwrap();
         Some(received_bytes()).filter(|bytes| *bytes > 0)
     });
@@ -50,7 +48,7 @@ fn ingest(
         for datagram in burst {
             sent_bytes += socket.send_to(datagram, address).unwrap() as u64;
         }
-        wait::until("the listener receives the burst", TIMEOUT, || {
+        wait::until("the listener receives the burst", || {
             (received_bytes() >= sent_bytes).then_some(())
         });
     }
@@ -58,7 +56,7 @@ fn ingest(
     // The second is in a later batch.
     for (index, marker) in markers.iter().enumerate() {
         socket.send_to(marker, address).unwrap();
-        wait::until("the marker is stored", TIMEOUT, || {
+        wait::until("the marker is stored", || {
             let reply = client.try_query("collectd", "SELECT * FROM /^marker/");
             let is_stored =
                 reply.ok()?.json()["results"][0]["series"][0]["values"][index].is_array();

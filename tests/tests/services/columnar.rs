@@ -1,9 +1,8 @@
 //! Columnar writes in MessagePack. The examples in the documentation must work, and invalid bodies must be harmless.
 
 use std::fs;
-use std::process::Command;
 
-use process_tests::{Client, Sandbox, tools};
+use process_tests::{Client, Sandbox, environment, tools};
 
 /// The example program for a language in the documentation.
 fn example_program(language: &str) -> String {
@@ -31,7 +30,7 @@ fn documented_examples_write_points() {
     let python = tools::python("clients");
     let path = sandbox.path().join("example.py");
     fs::write(&path, example_program("python")).unwrap();
-    let mut command = Command::new(python);
+    let mut command = environment::command(python);
     let output = tools::run(command.arg(path).env("HYPERBYTEDB_URL", node.url()));
     assert_eq!(output.trim(), "204");
     assert_eq!(
@@ -43,7 +42,7 @@ fn documented_examples_write_points() {
     // Node.js looks for modules in the directories above the file.
     let path = install_dir.join(format!("example-{}.mjs", std::process::id()));
     fs::write(&path, example_program("javascript")).unwrap();
-    let mut command = Command::new("node");
+    let mut command = environment::command("node");
     let output = tools::run(command.arg(&path).env("HYPERBYTEDB_URL", node.url()));
     fs::remove_file(path).unwrap();
     assert_eq!(output.trim(), "204");

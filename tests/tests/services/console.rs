@@ -2,20 +2,29 @@
 
 mod web_access;
 
-use std::process::Command;
-
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::random::seed_or;
-use process_tests::{Cluster, Sandbox, tests_path, tools, wait};
+use process_tests::{Cluster, Sandbox, environment, tests_path, tools, wait};
+
+/// The variables that the console's tests read.
+const BROWSER_VARIABLES: [&str; 6] = [
+    "CHROMIUM",
+    "FULL_SIZE",
+    "SCREENSHOTS",
+    "SLOW_PAGE",
+    "TEST_CLICKS",
+    "TEST_FILES",
+];
 
 /// Runs a program in the console's folder.
 fn run(program: &str, arguments: &[&str]) {
     let path = tools::find_program(program, program);
-    let mut command = Command::new(path);
+    let mut command = environment::command(path);
     command
         .current_dir(tests_path("../console"))
         .env("TEST_SEED", seed_or(1).to_string())
         .args(arguments);
+    environment::pass_on(&mut command, &BROWSER_VARIABLES);
     let output = command.output().expect("it runs");
     let output_text =
         String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
@@ -59,7 +68,7 @@ fn console_stays_signed_in_behind_a_load_balancer_before_three_members() {
 
     let set_up =
         r#"{"username": "admin", "password": "made-up-secret", "org": "home", "bucket": "shared"}"#;
-    wait::until("the set-up is done", RECOVERY_TIMEOUT, || {
+    wait::until("the set-up is done", || {
         let reply = cluster
             .client(0)
             .send("POST", "/api/v2/setup", &[], set_up)
@@ -67,7 +76,7 @@ fn console_stays_signed_in_behind_a_load_balancer_before_three_members() {
         // An attempt whose outcome was unknown may have succeeded.
         [201, 422].contains(&reply.status).then_some(())
     });
-    wait::until("all members are ready", RECOVERY_TIMEOUT, || {
+    wait::until("all members are ready", || {
         cluster
             .nodes
             .iter()

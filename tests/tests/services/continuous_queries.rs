@@ -9,9 +9,6 @@ use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Cluster, InfluxDb, Sandbox, setting, wait};
 use serde_json::Value;
 
-/// How long to wait for a scheduled run.
-const TIMEOUT: Duration = Duration::from_secs(30);
-
 /// `CREATE CONTINUOUS QUERY` statements, starting after the query's name and database. The test multiplies each
 /// duration in seconds by its time unit.
 ///
@@ -131,8 +128,8 @@ fn results_agree_with_influxdb_even_if_the_node_is_killed() {
     influxdb.client().write("db", &points);
     node.client().write("db", &points);
     let wait_until_time = |time: Duration| {
-        let timeout = time.saturating_sub(now()) + TIMEOUT;
-        wait::until("the time passes", timeout, || (now() >= time).then_some(()));
+        let timeout = time.saturating_sub(now()) + wait::DEADLINE;
+        wait::until_within("the time passes", timeout, || (now() >= time).then_some(()));
     };
     wait_until_time(from + Duration::from_secs(seconds / 3));
     node.kill();
@@ -142,7 +139,7 @@ fn results_agree_with_influxdb_even_if_the_node_is_killed() {
     // The query with the longest range keeps recomputing the last points for nine more units.
     wait_until_time(until + Duration::from_secs(9 * unit));
     let mut results = (Value::Null, Value::Null);
-    let matched = wait::within(TIMEOUT, || {
+    let matched = wait::within(wait::DEADLINE, || {
         results = (
             target_series(influxdb.client()),
             target_series(node.client()),
@@ -209,7 +206,7 @@ fn last_run_of_new_query_is_before_its_creation() {
     client.run(
         "CREATE CONTINUOUS QUERY q ON db BEGIN SELECT count(v) INTO o FROM m GROUP BY time(1y) END",
     );
-    let status = wait::until("it is scheduled", TIMEOUT, || {
+    let status = wait::until("it is scheduled", || {
         Some(query_status(client, "q")).filter(|status| status["last_run"].is_string())
     });
     let times = ["last_run", "created", "next_run"].map(|member| status[member].as_str());
@@ -237,7 +234,7 @@ fn failing_query_reports_error_and_catches_up() {
     client.write("db", &lines.collect::<Vec<_>>().join("\n"));
 
     clock.pass(from + LONG_INTERVAL);
-    let failed = wait::until("it fails", TIMEOUT, || {
+    let failed = wait::until("it fails", || {
         let status = query_status(client, "bad");
         (status["failures"].as_u64() > Some(0)).then_some(status)
     });
@@ -250,17 +247,17 @@ fn failing_query_reports_error_and_catches_up() {
     };
 
     clock.pass(from + LONG_INTERVAL * 3);
-    wait::until("the other query keeps running", TIMEOUT, || {
+    wait::until("the other query keeps running", || {
         (total_count(client, "autogen.good") == Some(3000)).then_some(())
     });
     client.run("CREATE RETENTION POLICY sums ON db DURATION 2d REPLICATION 1");
     // The next attempt would be due in ten seconds, but a restart does not wait for it.
     node.kill();
     let node = sandbox.start();
-    wait::until("nothing is missing", TIMEOUT, || {
+    wait::until("nothing is missing", || {
         (total_count(node.client(), "sums.bad") == Some(3000)).then_some(())
     });
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         let status = query_status(node.client(), "bad");
         assert_eq!(status["failures"], 0, "{status}");
         assert_eq!(status["last_error"], Value::Null, "{status}");
@@ -283,7 +280,7 @@ fn rejected_points_do_not_block_others() {
     client.run("CREATE CONTINUOUS QUERY q ON db BEGIN SELECT sum(v) INTO db.sums.:MEASUREMENT FROM db.autogen./^(a|b)$/ GROUP BY time(10m) END");
 
     clock.pass(start + LONG_INTERVAL);
-    let status = wait::until("it runs", TIMEOUT, || {
+    let status = wait::until("it runs", || {
         let status = query_status(client, "q");
         let error = status["last_error"].as_str().unwrap_or_default();
         error.contains("field type conflict").then_some(status)
@@ -316,12 +313,12 @@ fn slow_query_does_not_delay_others() {
         "CREATE CONTINUOUS QUERY slow ON db RESAMPLE EVERY 1s BEGIN SELECT sum(x) INTO db.autogen.slow FROM (SELECT {terms} AS x FROM db.autogen.m) GROUP BY time(1h) END"
     ));
     client.run("CREATE CONTINUOUS QUERY fast ON db BEGIN SELECT count(v) INTO db.autogen.fast FROM db.autogen.n GROUP BY time(1s) END");
-    wait::until("the slow one runs", TIMEOUT, || {
+    wait::until("the slow one runs", || {
         (query_status(client, "slow")["state"] == "running").then_some(())
     });
     let computed_count = || client.rows("db", "SELECT count FROM fast").len();
     let before = computed_count();
-    wait::until("the other query keeps running", TIMEOUT, || {
+    wait::until("the other query keeps running", || {
         (computed_count() >= before + 2).then_some(())
     });
     let slow = query_status(client, "slow");
@@ -344,7 +341,7 @@ fn all_nodes_report_failure_and_recovery() {
     cluster.client(0).run("CREATE CONTINUOUS QUERY q ON db BEGIN SELECT count(v) INTO o FROM db.raw.m GROUP BY time(1s) END");
     let wait_for_state = |state: &str, error: Value| {
         for node in 0..3 {
-            wait::until(&format!("node {node} shows {state}"), 2 * TIMEOUT, || {
+            wait::until(&format!("node {node} shows {state}"), || {
                 let list = cluster
                     .client(node)
                     .get("/api/v1/continuous_queries")
@@ -375,7 +372,7 @@ fn run_computes_every_interval_when_the_field_type_differs_between_them() {
     let (first, second) = (day(2), day(12));
     client.write("db", &format!("m v=1.5 {first}\nm v=\"text\" {second}"));
     clock.set(20 * DAY as i64);
-    wait::until("it runs", TIMEOUT, || {
+    wait::until("it runs", || {
         query_status(client, "q")["points_written"]
             .as_u64()
             .filter(|points| *points > 0)
@@ -441,7 +438,9 @@ fn run_over_many_intervals_writes_what_one_run_for_each_would() {
         let points = |name: &str| client.rows("db", &format!("SELECT * FROM {name}{number}"));
         let expected = points("punctual");
         assert!(!expected.is_empty(), "{query:?}");
-        let is_equal = wait::within(TIMEOUT, || (points("late") == expected).then_some(()));
+        let is_equal = wait::within(wait::DEADLINE, || {
+            (points("late") == expected).then_some(())
+        });
         assert!(
             is_equal.is_some(),
             "{query:?}\n{expected:?}\n{:?}",

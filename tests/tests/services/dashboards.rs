@@ -3,13 +3,11 @@
 mod rights;
 
 use std::thread;
-use std::time::Duration;
 
 use process_tests::clock::FakeClock;
 use process_tests::{Client, Cluster, Reply, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const DASHBOARDS: &str = "/api/v2/dashboards";
 const IMPORT: &str = "/api/v2/dashboards/import";
 
@@ -443,14 +441,12 @@ fn iceberg_export_of_all_databases_leaves_out_the_dashboards() {
 
 #[test]
 fn member_that_was_down_gets_what_was_saved_and_deleted_meanwhile() {
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3).with_elections().start_all();
     let leader = cluster.leader();
     let absent = (leader + 1) % 3;
     let api = Api(cluster.client(absent), "");
     let [edited, deleted] = ["old", "deleted"].map(|name| api.create(name));
-    wait::eventually(TIMEOUT, || {
-        assert_eq!(Api(cluster.client(leader), "").names(), ["deleted", "old"])
-    });
+    wait::eventually(|| assert_eq!(Api(cluster.client(leader), "").names(), ["deleted", "old"]));
 
     cluster.nodes[absent].kill();
     let api = Api(cluster.client(leader), "");
@@ -460,8 +456,6 @@ fn member_that_was_down_gets_what_was_saved_and_deleted_meanwhile() {
 
     cluster.nodes[absent].start();
     for index in 0..3 {
-        wait::eventually(TIMEOUT, || {
-            assert_eq!(Api(cluster.client(index), "").names(), ["added", "new"])
-        });
+        wait::eventually(|| assert_eq!(Api(cluster.client(index), "").names(), ["added", "new"]));
     }
 }

@@ -5,13 +5,12 @@ mod generate;
 use std::collections::BTreeMap;
 use std::io::Write;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use process_tests::random::{self, SeededRng};
 use process_tests::{Client, InfluxDb, Sandbox, setting, tools, wait};
 use serde_json::json;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// More listeners than this are spread over several pairs of servers.
 const LISTENERS_PER_SERVER: usize = 32;
 /// Every input ends with two points of this name: one among the old points, and one at the current time.
@@ -71,7 +70,7 @@ fn database_name(index: usize) -> String {
 
 /// Waits for the last points of an input, and returns all other values of its database, sorted.
 fn stored_values(client: &Client, database: &str, started_ns: i64) -> Vec<StoredValue> {
-    wait::until("the last points are stored", TIMEOUT, || {
+    wait::until("the last points are stored", || {
         let reply = client.try_query(database, &format!("SELECT * FROM \"{LAST_NAME}\""));
         let document = reply.unwrap().json();
         document.pointer("/results/0/series/0/values/1").map(drop)
@@ -123,7 +122,7 @@ fn compare_with_influxdb(cases: &[ListenerCase]) -> Vec<StoredValue> {
     let sandbox = Sandbox::new().with_sections(&our_sections);
     let node = sandbox.start();
     let our_addresses = node.listener_addresses("Graphite");
-    wait::until("InfluxDB's listeners are open", TIMEOUT, || {
+    wait::until("InfluxDB's listeners are open", || {
         TcpStream::connect(&ready_address).ok()
     });
 
@@ -136,7 +135,7 @@ fn compare_with_influxdb(cases: &[ListenerCase]) -> Vec<StoredValue> {
         let database = database_name(index);
         let (mut ours, mut theirs) = (Vec::new(), Vec::new());
         // The points of a batch do not all become visible at the same moment.
-        let agreement = wait::within(TIMEOUT, || {
+        let agreement = wait::within(wait::DEADLINE, || {
             ours = stored_values(node.client(), &database, started_ns);
             theirs = stored_values(influxdb.client(), &database, started_ns);
             (ours == theirs).then_some(())

@@ -10,8 +10,9 @@ use process_tests::clock::{FakeClock, second_ahead};
 use process_tests::{Client, Node, Sandbox, wait};
 use serde_json::{Value, json};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const MINUTE_NS: i64 = 60_000_000_000;
+/// The interval of every task.
+const TASK_MINUTES: i64 = 10;
 const DAY: i64 = 24 * 60;
 
 /// A node with the database `d`, whose clock shows `minute`.
@@ -76,7 +77,7 @@ impl Site {
         let flux = format!(
             r#"import "date"
             import "influxdata/influxdb/monitor"
-            option task = {{name: "{target}", every: 10m}}
+            option task = {{name: "{target}", every: {TASK_MINUTES}m}}
             from(bucket: "d") |> range(start: {range}) |> filter(fn: (r) => r._measurement == "{source}") |> {steps}
               |> set(key: "_measurement", value: "{target}") |> to(bucket: "d")"#
         );
@@ -96,19 +97,40 @@ impl Site {
 
     /// Waits until each continuous query has made the runs that are due.
     fn wait_for_queries(&self) {
-        let now_ns = i128::from(self.time_ns(self.minute));
-        wait::eventually(TIMEOUT, || {
+        wait::eventually(|| {
             for query in self.statuses() {
-                let next_run: Timestamp = query["next_run"].as_str().unwrap().parse().unwrap();
-                let has_run = query["last_run"].is_string() && next_run.as_nanosecond() > now_ns;
-                assert!(has_run, "{query}");
+                assert!(self.has_made_due_runs(&query), "{query}");
             }
         });
     }
 
+    fn has_made_due_runs(&self, query: &Value) -> bool {
+        query["last_run"].is_string() && self.is_after(&query["next_run"], self.minute)
+    }
+
+    fn is_after(&self, time: &Value, minute: i64) -> bool {
+        let time: Timestamp = time.as_str().unwrap().parse().unwrap();
+        time.as_nanosecond() > i128::from(self.time_ns(minute))
+    }
+
+    /// Returns true if no continuous query, backfill or task is running, or has a run that is due.
+    fn has_scheduler_caught_up(&self) -> bool {
+        let is_query_idle = |query: &Value| {
+            self.has_made_due_runs(query)
+                && query["state"] != "running"
+                && query["backfill"]["state"] != "running"
+        };
+        let is_task_idle =
+            |task: &Value| self.is_after(&task["latestCompleted"], self.minute - TASK_MINUTES);
+
+        let tasks = self.client().get("/api/v2/tasks").json();
+        self.statuses().iter().all(is_query_idle)
+            && tasks["tasks"].as_array().unwrap().iter().all(is_task_idle)
+    }
+
     /// Waits until a clock that was set back has replaced the last run of the only query.
     fn wait_for_last_run_before(&self, minute: i64) {
-        wait::eventually(TIMEOUT, || {
+        wait::eventually(|| {
             let query = &self.statuses()[0];
             let last_run: Timestamp = query["last_run"].as_str().unwrap().parse().unwrap();
             assert!(last_run.as_nanosecond() < i128::from(self.time_ns(minute)));
@@ -117,7 +139,7 @@ impl Site {
 
     /// Waits until no query has intervals that are left out, or a backfill that has not finished.
     fn wait_for_backfills(&self) {
-        wait::eventually(TIMEOUT, || {
+        wait::eventually(|| {
             for query in self.statuses() {
                 assert!(query["left_out"].is_null(), "{query}");
             }
@@ -150,13 +172,14 @@ impl Site {
         json!(rows)
     }
 
-    /// Lets minutes pass until a statement has these rows.
+    /// Lets minutes pass until a statement has these rows. The clock waits for the scheduler, so that a slow node does not
+    /// use the minutes up.
     #[track_caller]
     fn await_rows(&mut self, statement: &str, expected: &Value) {
         let last_minute = self.minute + 8 * 60;
-        let has_rows = wait::within(TIMEOUT, || {
+        let has_rows = wait::within(wait::DEADLINE, || {
             let has_rows = self.rows(statement) == *expected;
-            if !has_rows && self.minute < last_minute {
+            if !has_rows && self.minute < last_minute && self.has_scheduler_caught_up() {
                 self.set_clock(self.minute + 1);
             }
             has_rows.then_some(())
@@ -205,7 +228,7 @@ fn punctual_points_cost_no_repeat_and_a_late_batch_costs_one() {
     site.write(&[("m v=20", 1), ("m v=20", 21)]);
     site.await_rows(TOTALS, &json!([[0, 21], [10, 1], [20, 21]]));
     site.pass(site.minute + 1);
-    wait::eventually(TIMEOUT, || assert!(runs(&site) >= 4));
+    wait::eventually(|| assert!(runs(&site) >= 4));
     assert!(runs(&site) <= site.minute.unsigned_abs() / 10 + 1);
 }
 
@@ -445,7 +468,7 @@ fn interval_before_an_outage_of_three_days_is_computed_along_a_chain() {
 
     site = site.restart_at(3 * DAY + 5);
 
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         assert_eq!(site.rows("SELECT v FROM daily"), json!([[0, 1]]));
     });
 }

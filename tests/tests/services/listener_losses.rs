@@ -2,11 +2,8 @@
 
 use std::io::Write;
 use std::net::{TcpStream, UdpSocket};
-use std::time::Duration;
 
 use process_tests::{Node, Sandbox, wait};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn listener_sandbox(section: &str) -> Sandbox {
     Sandbox::new()
@@ -26,7 +23,7 @@ fn losses(node: &Node) -> u64 {
 
 /// Waits until the node has counted `expected_losses`, and has logged each reason once.
 fn wait_for_reports(sandbox: &Sandbox, node: &Node, reasons: &[&str], expected_losses: u64) {
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         let log = sandbox.log();
         for reason in reasons {
             assert_eq!(log.matches(reason).count(), 1, "{reason}: {log}");
@@ -103,7 +100,7 @@ fn field_called_time_is_logged_once_for_each_measurement_over_http_and_udp() {
         let datagram = format!("hourly time=1,v=1 {time}");
         socket.send_to(datagram.as_bytes(), listener).unwrap();
     }
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         for measurement in ["nightly", "weekly", "hourly"] {
             let rows = client.rows("d", &format!("SELECT v FROM {measurement}"));
             assert_eq!(rows.len(), 2, "{measurement}");
@@ -132,7 +129,7 @@ fn values_that_are_never_stored_are_no_losses() {
     let mut stream = TcpStream::connect(node.listener_addresses("Graphite")[0]).unwrap();
     stream.write_all(b"m nan\nm inf\nm -inf\nm 1\n").unwrap();
 
-    wait::until("the last line", TIMEOUT, || {
+    wait::until("the last line", || {
         (node.client().statistic("graphite", "pointsTx") == 1).then_some(())
     });
     assert_eq!(losses(&node), 0);

@@ -3,14 +3,11 @@
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream, UdpSocket};
-use std::time::Duration;
 
 use process_tests::disk::SmallDisk;
 use process_tests::random::{SeededRng, seed};
 use process_tests::{Client, Cluster, Node, Sandbox, tools, wait};
 use serde_json::{Value, json};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn graphite_sandbox() -> Sandbox {
     Sandbox::new()
@@ -21,7 +18,7 @@ fn graphite_sandbox() -> Sandbox {
 
 fn connect(node: &Node) -> TcpStream {
     let stream = TcpStream::connect(node.listener_addresses("Graphite")[0]).unwrap();
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    stream.set_read_timeout(Some(wait::DEADLINE)).unwrap();
     stream
 }
 
@@ -31,7 +28,7 @@ fn send_datagram(address: SocketAddr, text: &str) {
 }
 
 fn wait_for_statistic(client: &Client, module: &str, name: &str, expected: u64) {
-    wait::until(&format!("{module}.{name} = {expected}"), TIMEOUT, || {
+    wait::until(&format!("{module}.{name} = {expected}"), || {
         (client.statistic(module, name) == expected).then_some(())
     });
 }
@@ -225,7 +222,7 @@ fn missing_policy_is_created_without_becoming_the_default_of_an_existing_databas
 #[test]
 fn stalled_cluster_slows_tcp_down_counts_dropped_datagrams_and_catches_up() {
     const LINES: u64 = 20_000;
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     for section in ["graphite", "udp"] {
         cluster.set(section, "enabled", "true");
         cluster.set(section, "bind_address", "'127.0.0.1:0'");
@@ -286,7 +283,7 @@ fn points_wait_while_the_disk_is_full_and_are_logged_if_a_shutdown_loses_them_as
     client.run("CREATE DATABASE graphite");
     let fill_disk = || {
         disk.fill();
-        wait::until("writes are refused", TIMEOUT, || {
+        wait::until("writes are refused", || {
             let reply = client.try_write("graphite", "probe v=1").unwrap();
             (reply.status == 503).then_some(())
         });
@@ -294,7 +291,7 @@ fn points_wait_while_the_disk_is_full_and_are_logged_if_a_shutdown_loses_them_as
     let mut stream = connect(&node);
     fill_disk();
     stream.write_all(b"m 1 1\n").unwrap();
-    wait::until("a retry", TIMEOUT, || {
+    wait::until("a retry", || {
         sandbox.log().contains("retrying").then_some(())
     });
     disk.free_space();

@@ -4,15 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 use std::time::Duration;
 
 use process_tests::client::url_encode;
 use process_tests::raw::RawConnection;
-use process_tests::{Node, Prometheus, Sandbox, tools, wait};
+use process_tests::{Node, Prometheus, Sandbox, environment, tools, wait};
 use serde_json::json;
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// Well below `server.idle_timeout_secs`, after which the node gives up a stalled client anyway.
+const DISCONNECT_DEADLINE: Duration = Duration::from_secs(30);
 
 fn scrape(node: &Node) -> String {
     let reply = node.client().get("/metrics");
@@ -130,7 +131,7 @@ fn metrics_pass_promtool_check() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     generate_activity(&node);
-    let mut child = Command::new(program)
+    let mut child = environment::command(program)
         .args(["check", "metrics"])
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -220,14 +221,14 @@ fn metrics_are_served_while_queries_are_queued() {
             connection
         })
         .collect();
-    let text = wait::until("queries that wait", TIMEOUT, || {
+    let text = wait::until("queries that wait", || {
         let text = scrape(&node);
         (sample_value(&text, "hyperbytedb_queries_waiting") == 2.0).then_some(text)
     });
     assert_eq!(sample_value(&text, "hyperbytedb_queries_running"), 1.0);
     assert_eq!(sample_value(&text, "hyperbytedb_queries_limit"), 1.0);
     drop(connections);
-    wait::until("the end of the queries", TIMEOUT, || {
+    wait::until_within("the end of the queries", DISCONNECT_DEADLINE, || {
         let text = scrape(&node);
         let active = sample_value(&text, "hyperbytedb_queries_waiting")
             + sample_value(&text, "hyperbytedb_queries_running")

@@ -4,16 +4,12 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
 
 use process_tests::client::url_encode;
 use process_tests::cluster::{Cluster, ClusterNode};
 use process_tests::raw::RawConnection;
-use process_tests::{Client, tools, wait};
+use process_tests::{Client, environment, tools, wait};
 use serde_json::Value;
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn read_text(path: &str) -> String {
     fs::read_to_string(process_tests::tests_path(path)).unwrap()
@@ -220,7 +216,7 @@ fn promtool_accepts_config_alerts_and_panels() {
         test_rules,
         vec!["check", "rules", panels.to_str().unwrap()],
     ] {
-        let mut command = Command::new(&promtool);
+        let mut command = environment::command(&promtool);
         // Otherwise it spends most of its time collecting garbage.
         command.env("GOGC", "1000");
         tools::run(command.args(arguments).current_dir(&config_dir));
@@ -253,7 +249,7 @@ fn start_prometheus(
     fs::write(&config, text).unwrap();
     let address = tools::free_address();
     let running = tools::start(
-        Command::new(program)
+        environment::command(program)
             .arg(format!("--config.file={}", config.display()))
             .arg(format!("--storage.tsdb.path={}/tsdb", directory.display()))
             .arg(format!("--web.listen-address={address}")),
@@ -292,7 +288,7 @@ fn every_panel_has_data_in_active_cluster() {
     let (_running, prometheus) = start_prometheus(&program, &cluster, directory.path());
     for (panel, expression) in panel_queries("expr") {
         let target = format!("/api/v1/query?query={}", url_encode(&expression));
-        wait::until(&format!("{panel} ({expression})"), TIMEOUT, || {
+        wait::until(&format!("{panel} ({expression})"), || {
             let reply = prometheus.send("GET", &target, &[], ()).ok()?;
             // Any other status means that Prometheus is still starting.
             let response = (reply.status == 200).then(|| reply.json())?;

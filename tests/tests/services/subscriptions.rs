@@ -6,14 +6,11 @@ mod receiver;
 mod restored;
 
 use std::net::UdpSocket;
-use std::time::Duration;
 
 use process_tests::random::{SeededRng, seed_or};
 use process_tests::tools::free_address;
 use process_tests::{Client, InfluxDb, Sandbox, wait};
 use serde_json::json;
-
-const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Reads a subscriber counter from `/debug/vars`.
 fn subscriber_counter(client: &Client, name: &str) -> u64 {
@@ -44,7 +41,7 @@ fn http_and_udp_destinations_receive_accepted_points() {
     influxdb.client().run("CREATE DATABASE d");
     let udp_socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
     udp_socket
-        .set_read_timeout(Some(TIMEOUT))
+        .set_read_timeout(Some(wait::DEADLINE))
         .expect("a time limit");
     let udp_url = format!("udp://{}", udp_socket.local_addr().expect("its address"));
     let sandbox = Sandbox::new();
@@ -64,7 +61,7 @@ fn http_and_udp_destinations_receive_accepted_points() {
         .try_write("d", "m,host=a\\ b v=1.5 8\nn v=500 500")
         .expect("a reply");
     assert_eq!(partial.status, 400);
-    wait::until("the last point has arrived", TIMEOUT, || {
+    wait::until("the last point has arrived", || {
         let rows = influxdb
             .client()
             .rows("d", "SELECT count(v), last(v) FROM n");
@@ -108,7 +105,7 @@ fn points_are_queued_while_destination_is_down() {
         "ANY",
         &[&unused_url, &format!("http://{address}")],
     );
-    wait::until("a delivery has failed", TIMEOUT, || {
+    wait::until("a delivery has failed", || {
         client.write("d", "m v=0 0");
         (subscriber_counter(client, "writeFailures") > 0).then_some(())
     });
@@ -116,7 +113,7 @@ fn points_are_queued_while_destination_is_down() {
         client.write("d", &format!("m v={value} {value}"));
     }
     let restarted = receiver.start();
-    wait::until("all points have arrived", TIMEOUT, || {
+    wait::until("all points have arrived", || {
         let rows = restarted.client().rows("d", "SELECT count(v) FROM m");
         (rows.first()?[1] == 100).then_some(())
     });
@@ -149,7 +146,7 @@ fn mutual_subscriptions_deliver_each_point_once() {
                 .write("d", &format!("m v={value} {value}"));
         }
         // Each point goes to the other node and comes back once.
-        wait::until("the points have reached both nodes", TIMEOUT, || {
+        wait::until("the points have reached both nodes", || {
             let are_delivered = |count: &u64| *count >= 50 * round as u64;
             delivered_counts().iter().all(are_delivered).then_some(())
         });
@@ -183,7 +180,7 @@ fn dead_destinations_share_queue_memory_measured() {
             &[dead_url.as_str(); 250],
         );
     }
-    wait::until("every delivery has failed", TIMEOUT, || {
+    wait::until("every delivery has failed", || {
         client.write("d", "m v=0 0");
         (subscriber_counter(client, "writeFailures") >= DESTINATIONS).then_some(())
     });
@@ -215,7 +212,7 @@ fn partial_write_at_a_destination_loses_only_the_rejected_points() {
     );
     let lines: Vec<_> = (0..99).map(|time| format!("m v=1 {time}")).collect();
     client.write("d", &format!("conflict v=1.5 2\n{}", lines.join("\n")));
-    wait::until("both losses are logged", TIMEOUT, || {
+    wait::until("both losses are logged", || {
         (logged_losses(&sandboxes[0]) >= 2).then_some(())
     });
     assert_eq!(logged_losses(&sandboxes[0]), 2);
@@ -249,7 +246,7 @@ fn destination_with_a_body_limit_loses_only_the_points_that_exceed_it() {
     for write in lines.chunks(1000) {
         client.write("d", &write.join("\n"));
     }
-    wait::until("every point is delivered or lost", TIMEOUT, || {
+    wait::until("every point is delivered or lost", || {
         let settled = subscriber_counter(client, "pointsWritten") + logged_losses(&sandbox);
         (settled == 3000).then_some(())
     });
@@ -274,7 +271,7 @@ fn subscriber_gets_no_special_samples_and_none_counts_as_lost() {
     client.write("d", "m __special__=0i 1");
     client.write("d", "m __special__=1i 2\nm __special__=1i,value=5 3");
 
-    let rows = wait::until("the value has arrived", TIMEOUT, || {
+    let rows = wait::until("the value has arrived", || {
         let rows = far.client().rows("d", "SELECT value, __special__ FROM m");
         rows.iter().any(|row| row[0] == 3).then_some(rows)
     });

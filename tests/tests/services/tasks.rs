@@ -4,14 +4,11 @@ mod delivery;
 mod notifications;
 mod rights;
 
-use std::time::Duration;
-
 use process_tests::client::url_encode;
 use process_tests::clock::FakeClock;
 use process_tests::{Client, Cluster, Reply, Sandbox, wait};
 use serde_json::{Value, json};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const TASKS: &str = "/api/v2/tasks";
 const ADMIN: &str = "operator-token";
 /// A schedule that is not due during a test.
@@ -56,7 +53,7 @@ impl Api<'_> {
     #[track_caller]
     fn run(self, task: &str, body: &Value) -> Value {
         let run = self.expect(201, "POST", &format!("{task}/runs"), body);
-        wait::until("the run ends", TIMEOUT, || {
+        wait::until("the run ends", || {
             Some(self.get(&text(&run["links"]["self"]))).filter(|run| run["finishedAt"].is_string())
         })
     }
@@ -71,7 +68,7 @@ impl Api<'_> {
     }
 
     fn wait_for_failure(self, task: &str) -> String {
-        wait::until("the task fails", TIMEOUT, || {
+        wait::until("the task fails", || {
             self.get(task)["lastRunError"].as_str().map(String::from)
         })
     }
@@ -108,7 +105,7 @@ fn run_times(client: &Client) -> Vec<i64> {
 
 /// Waits for `count` runs, and asserts that none is missing between them.
 fn wait_for_runs(client: &Client, count: usize, every: i64) -> Vec<i64> {
-    let times = wait::until(&format!("{count} runs"), TIMEOUT, || {
+    let times = wait::until(&format!("{count} runs"), || {
         Some(run_times(client)).filter(|times| times.len() >= count)
     });
     let first = times[0] / every;
@@ -121,7 +118,7 @@ fn wait_for_runs(client: &Client, count: usize, every: i64) -> Vec<i64> {
 }
 
 fn wait_for_metric(client: &Client, line: &str) {
-    wait::until(line, TIMEOUT, || {
+    wait::until(line, || {
         let metrics = client.get("/metrics").text();
         metrics.lines().any(|found| found == line).then_some(())
     });
@@ -230,14 +227,14 @@ fn runs_that_a_killed_node_missed_are_made_up_for_unless_they_are_too_old() {
     clock.set(5 * 3600);
     let node = sandbox.start();
     let times = wait_for_runs(node.client(), 5, 3600);
-    wait::until("the runs are stored", TIMEOUT, || {
+    wait::until("the runs are stored", || {
         let runs = Api(node.client(), "").get(&format!("{path}/runs"));
         (runs["runs"].as_array()?.len() >= 5).then_some(())
     });
     node.kill();
     clock.set(50 * 3600);
     let node = sandbox.start();
-    let later = wait::until("ten more runs", TIMEOUT, || {
+    let later = wait::until("ten more runs", || {
         let mut later = run_times(node.client());
         later.retain(|time| *time > times[0] + 6 * 3600);
         (later.len() >= 10).then_some(later)
@@ -334,7 +331,7 @@ fn run_is_listed_and_can_be_killed_but_takes_no_query_slot() {
     );
     let path = api.create(&endless);
     api.expect(201, "POST", &format!("{path}/runs"), &json!({}));
-    let id = wait::until("the run is listed", TIMEOUT, || {
+    let id = wait::until("the run is listed", || {
         let mut rows = client.rows("d", "SHOW QUERIES").into_iter();
         rows.find(|row| text(&row[1]).contains("endless"))
             .map(|row| row[0].clone())
@@ -359,14 +356,13 @@ fn only_the_leader_runs_tasks_and_the_next_one_leaves_no_run_out() {
     let mut cluster = Cluster::new(3);
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("continuous_queries", "run_interval", "\"200ms\"");
-    cluster.avoid_elections();
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let api = Api(cluster.client(follower), "");
     let path = api.create(&script("every: 1s"));
-    wait::until("the follower knows of a run", TIMEOUT, || {
+    wait::until("the follower knows of a run", || {
         (api.get(&path)["lastRunStatus"] == "success").then_some(())
     });
     let is_runner = |index: &usize| {
@@ -378,12 +374,12 @@ fn only_the_leader_runs_tasks_and_the_next_one_leaves_no_run_out() {
     cluster.nodes[leader].kill();
     let client = cluster.client(follower);
     let count = run_times(client).len();
-    wait::until("more runs", TIMEOUT, || {
+    wait::until("more runs", || {
         (run_times(client).len() > count + 3).then_some(())
     });
     // The last points of the old leader may be only on its disk.
     cluster.nodes[leader].start();
-    wait::until("no run is missing", TIMEOUT, || {
+    wait::until("no run is missing", || {
         let times = run_times(cluster.client(follower));
         times
             .windows(2)
@@ -403,7 +399,7 @@ fn run_can_be_retried_and_canceled_while_it_waits() {
     let first_path = text(&first["links"]["self"]);
     api.expect(422, "DELETE", &first_path, &Value::Null);
     // The scheduler may be quicker than the client.
-    wait::until("a run is canceled", TIMEOUT, || {
+    wait::until("a run is canceled", || {
         let retry = api.expect(200, "POST", &format!("{first_path}/retry"), &Value::Null);
         assert!(retry["id"] != first["id"] && retry["scheduledFor"] == first["scheduledFor"]);
         let reply = api.send("DELETE", &text(&retry["links"]["self"]), &Value::Null);

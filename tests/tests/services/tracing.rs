@@ -3,12 +3,9 @@
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::Duration;
 
 use process_tests::{Sandbox, wait};
 use serde_json::{Value, json};
-
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Starts a collector. Returns its URL and the spans that it receives.
 fn start_collector() -> (String, Receiver<Value>) {
@@ -78,7 +75,7 @@ fn request_spans_reach_collector() {
     assert_eq!(reply.json()["results"][0]["series"][0]["values"][0][1], 1);
     let mut spans: Vec<Value> = Vec::new();
     let expected = ["request", "statement", "scan", "write", "wal_commit"];
-    wait::until("the spans", TIMEOUT, || {
+    wait::until("the spans", || {
         spans.extend(received.try_iter());
         let has_span = |name: &&str| spans.iter().any(|span| span["name"] == **name);
         let is_query_span = |span: &Value| attribute(span, "id") == Some(&json!("the-query"));
@@ -130,7 +127,7 @@ fn unreachable_collector_does_not_affect_requests() {
     for _ in 0..50 {
         node.client().run("SHOW DATABASES");
     }
-    wait::until("the failure is logged", TIMEOUT, || {
+    wait::until("the failure is logged", || {
         sandbox.log().contains("spans not sent").then_some(())
     });
     node.stop();
@@ -154,7 +151,7 @@ fn log_level_can_be_changed_at_runtime() {
     assert_eq!(sandbox.log(), log_before);
     assert_eq!(put("debug").json(), json!({ "level": "debug" }));
     let _response = client.get("/ping");
-    wait::until("the ping is logged", TIMEOUT, || {
+    wait::until("the ping is logged", || {
         sandbox.log().contains("path=\"/ping\"").then_some(())
     });
     for invalid in ["", "loud", "hyperbytedb%3Dloud"] {

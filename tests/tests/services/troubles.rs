@@ -1,7 +1,7 @@
 //! The troubles that cost points, each with the alerts that it raises and its remedy.
 
 use std::net::UdpSocket;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use process_tests::disk::SmallDisk;
 use process_tests::http_faults::HttpFaultProxy;
@@ -12,7 +12,6 @@ use process_tests::troubles::{Installation, Trouble, check_troubles};
 use process_tests::{Client, Cluster, Node, S3Service, Sandbox, wait};
 use tempfile::TempDir;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const CREATE_TARGET: &str = "CREATE RETENTION POLICY long ON d DURATION INF REPLICATION 1";
 
 const NODE_TROUBLES: &[Trouble<SingleNode>] = &[
@@ -94,7 +93,7 @@ const DISK_TROUBLES: &[Trouble<SingleNode>] = &[
         },
         remedy: |node| {
             node.disk().free_space();
-            wait::until("a compaction", TIMEOUT, || node.try_compact().then_some(()));
+            wait::until("a compaction", || node.try_compact().then_some(()));
         },
     },
 ];
@@ -242,7 +241,7 @@ impl SingleNode {
     }
 
     fn wait_for_sample(&self, sample: &str) {
-        wait::until(sample, TIMEOUT, || {
+        wait::until(sample, || {
             let metrics = self.client().get("/metrics").text();
             metrics.lines().any(|line| line == sample).then_some(())
         });
@@ -272,7 +271,7 @@ struct ExportingCluster {
 impl ExportingCluster {
     fn start(node_count: usize) -> Self {
         let location = tempfile::tempdir().unwrap();
-        let mut cluster = Cluster::new(node_count);
+        let mut cluster = Cluster::new(node_count).with_elections();
         cluster.set("iceberg", "location", &quote_path(location.path()));
         Self {
             cluster: cluster.start_all(),

@@ -7,7 +7,10 @@ use process_tests::{Node, Sandbox, wait};
 use serde_json::json;
 
 use crate::engines::{ENDLESS, Process, metric, only_engine};
-use crate::request::{SqlClient, TIMEOUT, start_with_database};
+use crate::request::{SqlClient, start_with_database};
+
+/// Well below `server.idle_timeout_secs`, after which the node gives up a stalled client anyway.
+const CANCEL_DEADLINE: std::time::Duration = std::time::Duration::from_secs(60);
 
 /// Starts a node that has the measurement `m` and an idle engine.
 fn start_with_engine(sandbox: &Sandbox) -> (Node, SqlClient, Process) {
@@ -27,14 +30,12 @@ fn query_id(node: &Node, statement: &str) -> Option<u64> {
 }
 
 fn kill_query(node: &Node, statement: &str) {
-    let id = wait::until("the statement is listed", TIMEOUT, || {
-        query_id(node, statement)
-    });
+    let id = wait::until("the statement is listed", || query_id(node, statement));
     node.client().run(&format!("KILL QUERY {id}"));
 }
 
 fn wait_until_unlisted(node: &Node, statement: &str) {
-    wait::until("the statement ends", TIMEOUT, || {
+    wait::until_within("the statement ends", CANCEL_DEADLINE, || {
         query_id(node, statement).is_none().then_some(())
     });
 }
@@ -48,7 +49,7 @@ fn kill_query_ends_a_waiting_and_a_running_statement() {
         engine.wait_until_busy();
         let killed = scope.spawn(|| sql.error("SELECT 'killed'", 503));
         let patient = scope.spawn(|| sql.value("SELECT 'patient'"));
-        wait::until("two statements wait", TIMEOUT, || {
+        wait::until("two statements wait", || {
             (metric(&node, "hyperbytedb_sql_statements_waiting") == 2.0).then_some(())
         });
         kill_query(&node, "SELECT 'killed'");

@@ -1,11 +1,8 @@
 //! Observes the engine processes of a node through `/proc`.
 
 use std::fs;
-use std::process::Command;
 
-use process_tests::{Node, tools, wait};
-
-use crate::request::TIMEOUT;
+use process_tests::{Node, environment, tools, wait};
 
 /// A statement that computes for days and returns nothing until then. It reads the measurement `m`.
 pub const ENDLESS: &str = "SELECT sum(sipHash64(number, v)) FROM numbers(10000000000000) AS n, m";
@@ -47,13 +44,13 @@ impl Process {
     }
 
     pub fn signal(self, name: &str) {
-        tools::run(Command::new("sh").args(["-c", &format!("kill -{name} {}", self.0)]));
+        tools::run(environment::command("sh").args(["-c", &format!("kill -{name} {}", self.0)]));
     }
 
     /// Waits until an engine that was idle is computing.
     pub fn wait_until_busy(self) {
         let busy_ticks = self.cpu_ticks() + 5;
-        wait::until("the engine computes", TIMEOUT, || {
+        wait::until("the engine computes", || {
             (self.cpu_ticks() >= busy_ticks).then_some(())
         });
     }
@@ -61,7 +58,7 @@ impl Process {
     /// Waits until the process has used no processor time for many polls in a row.
     pub fn wait_until_idle(self) {
         let mut samples = Vec::new();
-        wait::until("the engine is idle", TIMEOUT, || {
+        wait::until("the engine is idle", || {
             samples.push(self.cpu_ticks());
             (samples.iter().rev().nth(25) == samples.last()).then_some(())
         });
@@ -70,7 +67,7 @@ impl Process {
     /// Kills the process if it does not end, so that a failing test leaves nothing behind.
     #[track_caller]
     pub fn assert_ends(self) {
-        if wait::within(TIMEOUT, || (!self.is_running()).then_some(())).is_none() {
+        if wait::within(wait::DEADLINE, || (!self.is_running()).then_some(())).is_none() {
             self.signal("KILL");
             panic!("{self:?} did not end");
         }

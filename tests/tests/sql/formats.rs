@@ -2,9 +2,8 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::process::Command;
 
-use process_tests::{Sandbox, setting, tools};
+use process_tests::{Sandbox, environment, setting, tools};
 
 use crate::engines::{Process, only_engine};
 use crate::request::{SqlClient, start_with_database};
@@ -72,7 +71,7 @@ fn large_result_arrives_complete_in_every_format_with_flat_memory_measured() {
             growing_formats.push(format);
         }
 
-        let mut reader = Command::new(&python);
+        let mut reader = environment::command(&python);
         reader.arg(process_tests::tests_path("tests/sql/read_result.py"));
         let output = tools::run(reader.arg(format).arg(&path));
         assert_eq!(output, format!("{checked_rows} correct rows\n"), "{format}");

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use process_tests::{Node, Sandbox, binary, tools};
+use process_tests::{Node, Sandbox, binary, environment, tools};
 
 use crate::engines::engines;
 use crate::request::{SqlClient, start_with_database};
@@ -28,7 +28,7 @@ fn install(program: &Path, directory: &Path) {
     if fs::hard_link(program, &target).is_err() {
         // Copying in this process would let the children of other tests inherit the file while it is open for writing,
         // which makes it impossible to execute.
-        tools::run(std::process::Command::new("cp").arg(program).arg(target));
+        tools::run(environment::command("cp").arg(program).arg(target));
     }
 }
 
@@ -63,7 +63,7 @@ fn engine_that_starts_for_longer_than_the_timeout_runs_the_statement() {
         "#!/bin/sh\n/bin/sleep {TIMEOUT_SECS}\nexec '{}'\n",
         binary::engine().display()
     );
-    let mut writer = std::process::Command::new("sh");
+    let mut writer = environment::command("sh");
     writer.args(["-c", "printf %s \"$1\" > \"$0\" && chmod +x \"$0\""]);
     tools::run(writer.arg(directory.join("hyperbytedb-engine")).arg(script));
 

@@ -13,7 +13,7 @@ use serde_json::Value;
 use self::aggregates::Aggregate;
 use self::points::{Change, Measurement, random_time};
 use crate::random::{Choose, HOSTS};
-use crate::request::{SqlClient, TIMEOUT, compact, literal, start_with_database};
+use crate::request::{SqlClient, compact, literal, start_with_database};
 
 const DEFAULT_ROUNDS: u64 = 15;
 
@@ -60,7 +60,7 @@ fn rows_and_aggregates_are_right_in_a_bucket() {
         .with("storage.s3", "bucket", "\"files\"")
         .with("storage.s3", "cache_max_mb", "0");
     let wait_for_eviction = |sandbox: &Sandbox| {
-        wait::until("all files are evicted", TIMEOUT, || {
+        wait::until("all files are evicted", || {
             let has_evicted_files = !sandbox.data_files(".parquet.away").is_empty();
             (has_evicted_files && sandbox.data_files(".parquet").is_empty()).then_some(())
         });

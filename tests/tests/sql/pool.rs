@@ -5,7 +5,7 @@ use std::thread;
 use process_tests::{Sandbox, wait};
 
 use crate::engines::{Process, engines, metric, only_engine};
-use crate::request::{PASSWORD, SqlClient, TIMEOUT, start_with_database};
+use crate::request::{PASSWORD, SqlClient, start_with_database};
 
 #[test]
 fn engine_starts_with_the_first_statement_and_ends_when_idle() {
@@ -27,7 +27,7 @@ fn engine_starts_with_the_first_statement_and_ends_when_idle() {
     // Only root can read the engine's own mappings.
     assert!(!Process(node.pid()).has_mapped("libchdb"));
     engine.assert_ends();
-    wait::until("the engine's directory is removed", TIMEOUT, || {
+    wait::until("the engine's directory is removed", || {
         let mut directories = sandbox.path().join("meta/sql").read_dir().unwrap();
         directories.next().is_none().then_some(())
     });
@@ -66,7 +66,7 @@ fn more_users_than_processes_take_turns() {
                     .spawn(move || (0..2).for_each(|_| assert_eq!(sql.value("SELECT v FROM m"), n)))
             };
             let users: Vec<_> = users.map(start_user).collect();
-            wait::until("all statements have run", TIMEOUT, || {
+            wait::until("all statements have run", || {
                 most_engines = most_engines.max(engines(&node).len());
                 users.iter().all(|user| user.is_finished()).then_some(())
             });

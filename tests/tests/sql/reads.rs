@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use process_tests::client::url_encode;
 use process_tests::{Node, Reply, Sandbox, wait};
 
-use crate::request::{PASSWORD, SqlClient, TIMEOUT, start_with_database};
+use crate::request::{PASSWORD, SqlClient, start_with_database};
 
 /// Computes for many minutes on few points, and sends nothing meanwhile.
 const SLOW: &str = "SELECT count(x) FROM (SELECT mean(value) AS x FROM sparse WHERE time >= 0 AND time < 1d GROUP BY time(10ms), id fill(0))";
@@ -129,7 +129,7 @@ impl ReadKind {
             "{method} {target} HTTP/1.0\r\nAccept: {accept}\r\nContent-Length: {length}\r\n\r\n"
         );
         let mut stream = TcpStream::connect(node.address()).unwrap();
-        stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+        stream.set_read_timeout(Some(wait::DEADLINE)).unwrap();
         stream
             .write_all(&[head.as_bytes(), &self.body].concat())
             .unwrap();
@@ -193,7 +193,7 @@ fn listed_ids(node: &Node, kind: &ReadKind) -> Vec<u64> {
 
 fn wait_until_listed(node: &Node, kind: &ReadKind, count: usize) -> Vec<u64> {
     let description = format!("{} is listed {count} times", kind.target);
-    wait::until(&description, TIMEOUT, || {
+    wait::until(&description, || {
         Some(listed_ids(node, kind)).filter(|ids| ids.len() == count)
     })
 }
@@ -363,7 +363,7 @@ fn script_of_changes_runs_to_its_end_although_its_client_left_while_it_waited() 
     wait_until_listed(&node, &read, 0);
     drop(blocking);
     let target = format!("/query?q=SHOW+DATABASES&u=root&p={PASSWORD}");
-    wait::until("the last statement", TIMEOUT, || {
+    wait::until("the last statement", || {
         node.client()
             .get(&target)
             .text()
@@ -374,7 +374,7 @@ fn script_of_changes_runs_to_its_end_although_its_client_left_while_it_waited() 
 
 #[test]
 fn csv_hides_no_error_of_a_statement() {
-    let sandbox = Sandbox::new().with("server", "query_timeout_secs", "1");
+    let mut sandbox = Sandbox::new();
     let (node, client) = start_with_database(&sandbox);
     write_sparse(&client);
     let (rows, invalid) = (
@@ -382,28 +382,29 @@ fn csv_hides_no_error_of_a_statement() {
         "SELECT value FROM missing..m",
     );
     let console = [CSV, ("X-Hyperbytedb-Console", "1")];
-    for (statements, headers, status, reason) in [
-        (invalid.to_string(), &[CSV][..], 400, "database not found"),
-        (invalid.to_string(), &console[..], 400, "database not found"),
-        (
-            format!("{rows}; {invalid}"),
-            &[CSV][..],
-            400,
-            "database not found",
-        ),
-        (SLOW.to_string(), &[CSV][..], 503, "query_timeout_secs"),
-        (
-            format!("{rows}; {SLOW}"),
-            &console[..],
-            503,
-            "query_timeout_secs",
-        ),
-    ] {
-        let target = format!("/query?db=db&q={}", url_encode(&statements));
+    let assert_fails = |node: &Node, statements: &str, headers, status: u16, reason: &str| {
+        let target = format!("/query?db=db&q={}", url_encode(statements));
         let reply = node.client().send("GET", &target, headers, ()).unwrap();
         let text = reply.text();
         assert_eq!(reply.status, status, "{statements}: {text}");
         assert!(text.contains(reason), "{statements}: {text}");
+    };
+    let plain = [CSV];
+
+    for (statements, headers) in [
+        (invalid.to_string(), &plain[..]),
+        (invalid.to_string(), &console[..]),
+        (format!("{rows}; {invalid}"), &plain[..]),
+    ] {
+        assert_fails(&node, &statements, headers, 400, "database not found");
+    }
+
+    let node = sandbox.restart_with(node, "server", "query_timeout_secs", "1");
+    for (statements, headers) in [
+        (SLOW.to_string(), &plain[..]),
+        (format!("{rows}; {SLOW}"), &console[..]),
+    ] {
+        assert_fails(&node, &statements, headers, 503, "query_timeout_secs");
     }
 }
 

@@ -6,7 +6,6 @@ use process_tests::client::url_encode;
 use process_tests::{Client, Node, Reply, Sandbox};
 use serde_json::Value;
 
-pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// An engine has a low priority, so on a busy machine it needs minutes for the largest results.
 const BODY_TIMEOUT: Duration = Duration::from_secs(600);
 /// The password of every user.

@@ -1,9 +1,8 @@
 //! Times and dates reach the readers of binary formats as such.
 
 use std::fs;
-use std::process::Command;
 
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, environment, tools};
 use serde_json::{Value, json};
 
 use crate::dialect::start_with_points;
@@ -12,7 +11,7 @@ use crate::dialect::start_with_points;
 pub fn read_columns(sandbox: &Sandbox, format: &str, result: &[u8]) -> Value {
     let path = sandbox.path().join("result");
     fs::write(&path, result).unwrap();
-    let mut reader = Command::new(tools::python("duckdb-oldest"));
+    let mut reader = environment::command(tools::python("duckdb-oldest"));
     reader.arg(process_tests::tests_path("tests/sql/column_types.py"));
     serde_json::from_str(&tools::run(reader.arg(format).arg(path))).unwrap()
 }

@@ -4,11 +4,10 @@
 use std::fs::{self, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use process_tests::disk::SmallDisk;
 use process_tests::node::quote_path;
-use process_tests::{Client, Node, Sandbox, wait};
+use process_tests::{Client, Node, Sandbox, environment, wait};
 use serde_json::json;
 
 fn last_file(sandbox: &Sandbox, measurement: &str) -> Option<PathBuf> {
@@ -77,7 +76,7 @@ fn corrupt_file_is_named_and_others_stay_readable() {
         }
         client.flush();
     }
-    wait::until("the flush", Duration::from_secs(30), || {
+    wait::until("the flush", || {
         (sandbox.data_files(".parquet").len() == 4 * names.len()).then_some(())
     });
     node.stop();
@@ -219,7 +218,7 @@ fn no_accepted_write_is_lost_when_the_data_disk_is_full_as_root() {
     disk.fill();
     let (accepted, status, error) = write_until_rejected(node.client(), 0);
     assert_eq!(status, 503, "{error}");
-    let logged = wait::within(Duration::from_secs(10), || {
+    let logged = wait::within(wait::DEADLINE, || {
         let log = sandbox.log();
         (log.contains("No space left") && log.contains("small/data")).then_some(())
     });
@@ -231,12 +230,12 @@ fn no_accepted_write_is_lost_when_the_data_disk_is_full_as_root() {
     assert!(node.is_running());
     assert_eq!(count_points(&node), u64::from(accepted) * 1000);
     disk.free_space();
-    wait::until("writes are accepted again", Duration::from_secs(30), || {
+    wait::until("writes are accepted again", || {
         let reply = node.client().try_write("db", &batch(accepted)).ok()?;
         (reply.status == 204).then_some(())
     });
     // Writes can resume before the flush that made room for them has finished, so health may recover a little later.
-    wait::until("the node is healthy again", Duration::from_secs(60), || {
+    wait::until("the node is healthy again", || {
         (node.client().get("/health").status == 200).then_some(())
     });
     assert_eq!(count_points(&node), u64::from(accepted + 1) * 1000);
@@ -347,7 +346,7 @@ fn files_without_checksums_are_read_and_counted_in_a_warning() {
     let fixture = process_tests::tests_path(
         "../hyperbytedb/crates/storage/storage/tests/fixtures/format-1/.",
     );
-    let mut copy = std::process::Command::new("cp");
+    let mut copy = environment::command("cp");
     process_tests::tools::run(copy.arg("-r").arg(fixture).arg(sandbox.path()));
     let node = sandbox.start();
     assert!(!node.client().rows("db", "SELECT * FROM m").is_empty());

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::Read;
 use std::path::Path;
-use std::time::Duration;
 
 use process_tests::disk::SmallDisk;
 use process_tests::http_faults::HttpFaultProxy;
@@ -12,7 +11,6 @@ use process_tests::random::{SeededRng, seed};
 use process_tests::{Node, S3Service, Sandbox, advice, tools, wait};
 use serde_json::Value;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// The names of the files that the bucket's manifest lists, from which a node could be restored.
 pub fn manifest_files(service: &S3Service) -> BTreeSet<String> {
     let compressed = service.read("some/where/node-1/manifest.json.gz");
@@ -47,7 +45,7 @@ pub fn s3_sandbox(service: &S3Service) -> Sandbox {
 
 /// Waits until all points of the node are in files, and all files are in the bucket.
 fn wait_for_upload(sandbox: &Sandbox, node: &Node, service: &S3Service) {
-    wait::until("all files in the bucket", TIMEOUT, || {
+    wait::until("all files in the bucket", || {
         let metrics = node.client().get("/metrics").text();
         let local = sandbox.data_files(".parquet").into_iter();
         // The placeholders of files that are only in the bucket.
@@ -198,7 +196,7 @@ fn inspect_tells_evicted_files_from_missing_ones() {
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     node.client().write("d", "m v=1 1600000000000000000");
-    let marker = wait::until("the file is evicted", TIMEOUT, || {
+    let marker = wait::until("the file is evicted", || {
         let marker = sandbox.data_files(".parquet.away").pop();
         marker.filter(|_| sandbox.data_files(".parquet").is_empty())
     });
@@ -239,7 +237,7 @@ fn evicted_files_are_read_from_bucket() {
         client.write("d", &lines.join("\n"));
         client.flush();
     }
-    wait::until("all files are evicted", TIMEOUT, || {
+    wait::until("all files are evicted", || {
         let is_evicted = sandbox.data_files(".parquet").is_empty();
         let evicted_count = sandbox.data_files(".parquet.away").len();
         (is_evicted && evicted_count == 5).then_some(())
@@ -278,7 +276,7 @@ fn s3_outage_blocks_neither_writes_nor_startup() {
     for row in 0..10 {
         node.client().write("d", &format!("m v={row} {row}"));
     }
-    wait::until("the S3 outage is reported", TIMEOUT, || {
+    wait::until("the S3 outage is reported", || {
         let text = health().text();
         text.contains("files are not being mirrored to S3")
             .then_some(())
@@ -341,18 +339,18 @@ fn writes_are_accepted_again_after_an_s3_outage_that_filled_the_disk_as_root() {
         reply
     };
     // A slow flush can cause a 503 before the disk is full, so wait for one that names the disk.
-    wait::until("a rejection that names the full disk", TIMEOUT, || {
+    wait::until("a rejection that names the full disk", || {
         Some(write()).filter(|reply| reply.status == 503 && reply.text().contains("small/data"))
     });
     proxy.set_outage(false);
-    wait::until("writes are accepted again", TIMEOUT, || {
+    wait::until("writes are accepted again", || {
         (write().status == 204).then_some(())
     });
-    wait::until("good health", TIMEOUT, || {
+    wait::until("good health", || {
         (node.client().get("/health").status == 200).then_some(())
     });
     // Downloads need more free space than writes, so the eviction may not have made room for them yet.
-    let response = wait::until("room for the downloads of a query", TIMEOUT, || {
+    let response = wait::until("room for the downloads of a query", || {
         let reply = node.client().try_query("d", "SELECT count(s) FROM m");
         let reply = reply.unwrap();
         (!reply.text().contains("keeps free for writes")).then(|| reply.json())
@@ -444,7 +442,7 @@ fn corrupt_file_stays_out_of_the_bucket_and_stops_no_other_upload() {
         .client()
         .send("POST", "/api/v1/compact", &[], r#"{"wait_secs": 50}"#);
     assert_eq!(compacted.unwrap().status, 200);
-    let output = wait::until("one file", TIMEOUT, || {
+    let output = wait::until("one file", || {
         <[_; 1]>::try_from(sandbox.data_files(".parquet")).ok()
     });
     let [output] = output;
@@ -455,7 +453,7 @@ fn corrupt_file_stays_out_of_the_bucket_and_stops_no_other_upload() {
     sandbox.set("storage", "backend", "\"s3\"");
     sandbox.set("storage.s3", "cache_max_mb", "0");
     let node = sandbox.start();
-    wait::until("the intact file is evicted", TIMEOUT, || {
+    wait::until("the intact file is evicted", || {
         (sandbox.data_files(".parquet") == [output.clone()]).then_some(())
     });
     let (name, listed) = (
@@ -475,7 +473,7 @@ fn corrupt_file_stays_out_of_the_bucket_and_stops_no_other_upload() {
 
     flip_bit(&output);
     wait_for_upload(&sandbox, &node, &service);
-    wait::until("the repaired file is evicted", TIMEOUT, || {
+    wait::until("the repaired file is evicted", || {
         (!output.exists()).then_some(())
     });
     assert_eq!(node.client().rows("d", "SELECT sum(v) FROM m")[0][1], 7);

@@ -5,14 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::random::{SeededRng, seeds_from_env};
 use process_tests::{Client, Node, S3Service, Sandbox, wait};
 use serde_json::Value;
 
-const TIMEOUT: Duration = Duration::from_secs(120);
 const STEPS: usize = 40;
 const HOSTS: usize = 6;
 const DAYS: u64 = 4;
@@ -63,7 +61,7 @@ fn wait_for_upload(sandbox: &Sandbox, node: &Node) {
     let config = sandbox.write_config().display().to_string();
     let arguments = ["inspect", "bucket", "--read", "--json", "--config", &config];
     let mut last_state = String::new();
-    let synced = wait::within(TIMEOUT, || {
+    let synced = wait::within(wait::DEADLINE, || {
         let metrics = node.client().get("/metrics").text();
         let is_flushed = metrics.contains("\nhyperbytedb_memtable_bytes 0\n");
         let file_count =
@@ -116,7 +114,7 @@ fn run_seed(seed: u64) {
                 node.kill();
                 node = sandbox.start();
             }
-            2..=4 => wait::until("it is flushed", TIMEOUT, || {
+            2..=4 => wait::until("it is flushed", || {
                 let metrics = node.client().get("/metrics").text();
                 let is_flushed = metrics.contains("\nhyperbytedb_memtable_bytes 0\n");
                 is_flushed.then_some(())

@@ -1,13 +1,11 @@
 //! A bucket loses no point because its node stopped, was reset, or was recovered somewhere else.
 
 use std::fs;
-use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::mirror::{MirrorObjects, wait_for_refusal};
 use process_tests::{DiskSnapshot, Node, S3Service, Sandbox, tools, wait};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const DAY_NS: u64 = 86_400_000_000_000;
 const RECOVER: [&str; 4] = ["recover", "--from", "s3", "--force"];
 
@@ -209,7 +207,7 @@ fn takeover_is_refused_while_the_bucket_lacks_an_evicted_file() {
     let fixture = Fixture::new();
     let sandbox = fixture.machine().with("storage.s3", "cache_max_mb", "0");
     let node = fixture.start(&sandbox);
-    wait::until("the file is evicted", TIMEOUT, || {
+    wait::until("the file is evicted", || {
         sandbox.data_files(".parquet").is_empty().then_some(())
     });
     node.stop();
@@ -241,7 +239,7 @@ fn node_that_has_lost_its_bucket_deletes_none_of_its_obsolete_files() {
     let node = fixture.start(&sandbox);
     fixture.upload_point(&sandbox, &node, 1);
     compact(&sandbox, &node);
-    wait::until("the compacted file is uploaded", TIMEOUT, || {
+    wait::until("the compacted file is uploaded", || {
         (fixture.bucket.manifest_files().len() == 1).then_some(())
     });
 
@@ -249,7 +247,7 @@ fn node_that_has_lost_its_bucket_deletes_none_of_its_obsolete_files() {
     let files = fixture.bucket.data_files();
     let _refusal = wait_for_refusal(node.client());
     // The second failure comes after the files are due.
-    wait::until("two passes fail", TIMEOUT, || {
+    wait::until("two passes fail", || {
         let metrics = node.client().get("/metrics").text();
         let mut lines = metrics.lines();
         let failures =
@@ -264,9 +262,7 @@ fn clone_of_a_running_node_is_refused_and_the_original_goes_on() {
     let fixture = Fixture::new();
     let sandbox = fixture.machine();
     let node = fixture.start(&sandbox);
-    node.freeze();
-    let snapshot = DiskSnapshot::take(&sandbox);
-    node.signal("CONT");
+    let snapshot = node.frozen(|| DiskSnapshot::take(&sandbox));
     // The first one may have a mark from before the snapshot.
     fixture.bucket.wait_for_beats(2);
 

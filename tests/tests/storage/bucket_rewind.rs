@@ -2,14 +2,12 @@
 
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use process_tests::bucket_snapshot::BucketSnapshot;
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::mirror::{MirrorObjects, refusal, wait_for_refusal};
 use process_tests::{DiskSnapshot, Node, S3Service, Sandbox, tools, wait};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const DAY_NS: u64 = 86_400_000_000_000;
 
 struct Fixture {
@@ -53,7 +51,7 @@ impl Fixture {
     }
 
     fn wait_for_eviction(&self) {
-        wait::until("all files are evicted", TIMEOUT, || {
+        wait::until("all files are evicted", || {
             self.sandbox.data_files(".parquet").is_empty().then_some(())
         });
     }
@@ -78,9 +76,7 @@ fn bucket_that_is_put_back_under_a_running_node_gets_the_later_files_again() {
     let fixture = Fixture::new();
     let node = fixture.start();
     fixture.upload_point(&node, 1);
-    node.freeze();
-    let snapshot = BucketSnapshot::take(&fixture.bucket);
-    node.signal("CONT");
+    let snapshot = node.frozen(|| BucketSnapshot::take(&fixture.bucket));
 
     fixture.upload_point(&node, 2);
     fixture.upload_point(&node, DAY_NS);
@@ -160,18 +156,18 @@ fn advice_to_a_reset_node_whose_evicted_file_was_replaced_ends_with_a_working_mi
     let client = node.client();
     let first_advice = wait_for_refusal(client);
     follow_advice(&fixture.bucket, &first_advice);
-    let second_advice = wait::until("other advice", TIMEOUT, || {
+    let second_advice = wait::until("other advice", || {
         refusal(client).filter(|advice| *advice != first_advice)
     });
     follow_advice(&fixture.bucket, &second_advice);
-    wait::until("the refusal ends", TIMEOUT, || {
+    wait::until("the refusal ends", || {
         refusal(client).is_none().then_some(())
     });
     let health = client.get("/health").text();
     assert!(!health.contains("node-1/owner"), "{health}");
 
     // What is left is a lost file, which the manual says to drop.
-    wait::until("the lost file is named", TIMEOUT, || {
+    wait::until("the lost file is named", || {
         client
             .get("/health")
             .text()
@@ -181,7 +177,7 @@ fn advice_to_a_reset_node_whose_evicted_file_was_replaced_ends_with_a_working_mi
     let delete = format!("DELETE FROM m WHERE time < {DAY_NS}");
     assert_eq!(client.try_query("d", &delete).unwrap().status, 200);
     fixture.upload_point(&node, DAY_NS);
-    wait::until("the node is healthy", TIMEOUT, || {
+    wait::until("the node is healthy", || {
         (client.get("/health").status == 200).then_some(())
     });
     assert_eq!(fixture.count_after_recovery(node), 1);

@@ -10,13 +10,10 @@ mod small_disk;
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::mirror::MirrorObjects;
 use process_tests::{Node, S3Service, Sandbox, wait};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Gets the head of a request, and may return a status and a body to respond with instead of the service.
 type Responder = Box<dyn Fn(&str) -> Option<(&'static str, &'static str)> + Send>;
@@ -74,7 +71,7 @@ impl Fixture {
     }
 
     fn wait_for_eviction(&self) {
-        wait::until("all files are evicted", TIMEOUT, || {
+        wait::until("all files are evicted", || {
             self.sandbox.data_files(".parquet").is_empty().then_some(())
         });
     }
@@ -91,7 +88,7 @@ impl Fixture {
 
 /// Waits until `/health` has a text, and returns all that it says.
 fn wait_for_health(node: &Node, text: &str) -> String {
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         let health = node.client().get("/health").text();
         assert!(health.contains(text), "{health}");
         health

@@ -22,8 +22,6 @@ const MAX_BATCH_POINTS: u64 = 60;
 const DAYS: u64 = 3;
 const DAY_NS: u64 = 86_400_000_000_000;
 const FIRST_NS: u64 = 1_600_000_000_000_000_000;
-/// How long to wait for the condition that triggers the kill.
-const KILL_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The timestamp of the point with this number. No two points have the same timestamp.
 fn point_time(number: u64) -> u64 {
@@ -84,14 +82,14 @@ fn wait_for_kill_moment(sandbox: &Sandbox, ledger: &Ledger, rng: &mut SeededRng)
     let moment = match rng.between(0, 2) {
         0 => {
             let points = rng.between(1, 4_000);
-            wait::until("points of the round", KILL_TIMEOUT, || {
+            wait::until("points of the round", || {
                 (ledger.round_points.load(Ordering::Relaxed) >= points).then_some(())
             });
             "after some points"
         }
         1 => {
             let file_count = sandbox.data_files(".parquet").len();
-            wait::until("a new file", KILL_TIMEOUT, || {
+            wait::until("a new file", || {
                 (sandbox.data_files(".parquet").len() != file_count).then_some(())
             });
             "after a file appeared"
@@ -207,7 +205,7 @@ fn acknowledged_points_survive_kill_9() {
     check_points(&node, &ledger);
     // Any temporary files that remain belong to running compactions, which will finish.
     let is_done = || sandbox.data_files(".tmp").is_empty().then_some(());
-    wait::until("unfinished files", Duration::from_secs(30), is_done);
+    wait::until("unfinished files", is_done);
 }
 
 /// The WAL's newest `.log` file, which contains the last writes.

@@ -5,12 +5,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use process_tests::tools::{self, find_program};
 use process_tests::{Node, Sandbox, wait};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
 const CALLS: &str =
     "trace=fsync,fdatasync,read,recvfrom,write,writev,sendto,sendmsg,rename,renameat,renameat2";
 
@@ -72,7 +70,7 @@ fn wal_is_synced_before_write_is_acknowledged() {
     for round in 0..3 {
         let before = trace.lines().len();
         node.client().write("d", &format!("m v={round}i {round}"));
-        let traced = wait::until("the response in the trace", TIMEOUT, || {
+        let traced = wait::until("the response in the trace", || {
             let lines = trace.lines();
             find_line(&lines, before, |line| line.contains("HTTP/1.1 204"))
                 .map(|index| (lines, index))
@@ -98,7 +96,7 @@ fn interval_mode_syncs_wal_under_continuous_writes() {
         .with("wal", "sync_interval_ms", "1000");
     let (node, trace) = start_traced(&mut sandbox);
     let wal = sandbox.wal_dir().canonicalize().expect("the WAL");
-    wait::until("three syncs of the WAL", TIMEOUT, || {
+    wait::until("three syncs of the WAL", || {
         node.client().write("d", "m v=1");
         let lines = trace.lines();
         let syncs = lines.iter().filter(|line| is_sync(line, &wal, ".log"));
@@ -113,7 +111,7 @@ fn files_and_directories_are_synced_before_catalog_commit() {
     let canonical = |name: &str| sandbox.path().join(name).canonicalize().expect(name);
     let (data, meta) = (canonical("data"), canonical("meta"));
     node.client().write("d", "m v=1i 1\nn v=1i 86400000000000");
-    let lines = wait::until("two files and the catalog", TIMEOUT, || {
+    let lines = wait::until("two files and the catalog", || {
         let lines = trace.lines();
         let rename_count = lines.iter().filter(|line| is_rename(line)).count();
         let last_rename = lines.iter().rposition(|line| is_rename(line))?;

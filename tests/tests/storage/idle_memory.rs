@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use process_tests::{Node, Sandbox, wait};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+/// An idle node must return its memory within this time.
+const RETURN_DEADLINE: Duration = Duration::from_secs(60);
 /// The limits count anonymous memory only, since the resident part of the program depends on how it was compiled.
 const MAX_EMPTY_KIB: u64 = 16 << 10;
 const MAX_AFTER_LOAD_KIB: u64 = 48 << 10;
@@ -39,7 +40,7 @@ fn node_returns_memory_and_pauses_huge_pages_after_a_load_measured() {
         let is_small = status(&node, "RssAnon:") <= max_kib;
         (is_small && status(&node, "THP_enabled:") == 0).then_some(())
     };
-    wait::until("the empty node is small", TIMEOUT, || {
+    wait::until_within("the empty node is small", RETURN_DEADLINE, || {
         is_idle(MAX_EMPTY_KIB)
     });
 
@@ -52,7 +53,7 @@ fn node_returns_memory_and_pauses_huge_pages_after_a_load_measured() {
     let own_status = fs::read_to_string("/proc/self/status").unwrap();
     assert_eq!(used_huge_pages, own_status.contains("THP_enabled:\t1"));
 
-    wait::until("the node returns its memory", TIMEOUT, || {
+    wait::until_within("the node returns its memory", RETURN_DEADLINE, || {
         is_idle(MAX_AFTER_LOAD_KIB)
     });
 }

@@ -5,7 +5,6 @@
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::random::SeededRng;
@@ -15,7 +14,6 @@ use tempfile::TempDir;
 
 use crate::bucket_contract::{block_on, settings};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// The size of the first two of the three parts of a [`LargeFile`].
 const TWO_PARTS_BYTES: usize = 16 << 20;
 
@@ -323,7 +321,7 @@ fn check_node_aborts_uploads_of_dropped_files(service: &S3Service) {
             &format!("{:?}", proxy.proxy.url()),
         );
     let wait_for_uploads = |count: usize| {
-        wait::until(&format!("{count} incomplete uploads"), TIMEOUT, || {
+        wait::until(&format!("{count} incomplete uploads"), || {
             (service.incomplete_uploads() == count).then_some(())
         });
     };

@@ -308,7 +308,6 @@ fn rate_limiter_returns_json_errors_and_exempts_health_checks() {
 #[test]
 fn timed_out_write_returns_503_and_is_still_stored_as_root() {
     let mut sandbox = Sandbox::new()
-        .with("server", "request_timeout_secs", "1")
         .with("flush", "interval_secs", "1")
         .with("flush", "wal_size_threshold_mb", "1")
         .with("flush", "wal_enqueue_timeout_ms", "60000")
@@ -319,6 +318,7 @@ fn timed_out_write_returns_503_and_is_still_stored_as_root() {
     sandbox.set("storage", "data_dir", &quote_path(&data));
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
+    let node = sandbox.restart_with(node, "server", "request_timeout_secs", "1");
     disk.fill();
     // Memory fills up, because files cannot be written.
     let timed_out_batch = (0..1000_u64).find(|batch| {
@@ -338,7 +338,7 @@ fn timed_out_write_returns_503_and_is_still_stored_as_root() {
     let timed_out_batch = timed_out_batch.expect("a write that waits");
     disk.free_space();
     let expected = json!((timed_out_batch + 1) * 10_000);
-    wait::until("the late write", Duration::from_secs(30), || {
+    wait::until("the late write", || {
         let rows = node.client().rows("db", "SELECT count(v) FROM m");
         (rows[0][1] == expected).then_some(())
     });
@@ -360,7 +360,7 @@ fn nearly_full_disk_rejects_writes_until_space_is_freed_as_root() {
         let line = format!("m v=1 {time}");
         connection.request("POST", "/write?db=db", &line).unwrap()
     };
-    let rejected = wait::until("a refusal", Duration::from_secs(60), || {
+    let rejected = wait::until("a refusal", || {
         Some(write(1)).filter(|reply| reply.status != 204)
     });
     assert!(is_overload_rejection(&rejected), "{rejected:?}");
@@ -373,7 +373,7 @@ fn nearly_full_disk_rejects_writes_until_space_is_freed_as_root() {
     assert_eq!(health.status, 503);
     assert!(health.text().contains("read-only"), "{}", health.text());
     disk.free_space();
-    wait::until("writes are accepted again", Duration::from_secs(60), || {
+    wait::until("writes are accepted again", || {
         (write(2).status == 204).then_some(())
     });
     assert_eq!(node.client().get("/health").status, 200);

@@ -13,7 +13,6 @@ use process_tests::node::{find_files, quote_path};
 use process_tests::random::{SeededRng, seeds_from_env};
 use process_tests::{Client, Node, Sandbox, wait};
 
-const TIMEOUT: Duration = Duration::from_secs(90);
 const RESTART_MESSAGE: &str = "restarting to recover";
 
 #[derive(Debug, Clone, Copy)]
@@ -125,7 +124,7 @@ fn compact(client: &Client, measurement: &str) -> bool {
 
 fn wait_until_recovered(client: &Client) {
     let status = |path| client.send("GET", path, &[], ()).map(|it| it.status).ok();
-    wait::until("the node has recovered", TIMEOUT, || {
+    wait::until("the node has recovered", || {
         let takes_writes = client.try_write("d", "probe v=1 1").ok()?.status == 204;
         let passes = status("/health") == Some(200) && status("/ready") == Some(200);
         (takes_writes && passes && compact(client, "m")).then_some(())
@@ -165,14 +164,12 @@ impl NodeOnSmallDisk {
 
     /// Uses up all but some inodes. The node does not see the moment at which none is left.
     fn leave_inodes(&self, node: &Node, count: u32) {
-        node.freeze();
-        self.disk.fill_inodes_except(count);
-        node.signal("CONT");
+        node.frozen(|| self.disk.fill_inodes_except(count));
     }
 
     fn wait_for_ballast(&self) {
         let ballast = self.sandbox.path().join("small/meta/BALLAST");
-        wait::until("the ballast exists", TIMEOUT, || {
+        wait::until("the ballast exists", || {
             fs::metadata(&ballast).ok().filter(|file| file.len() > 0)
         });
     }
@@ -236,7 +233,7 @@ fn run_seed(seed: u64) {
     for policy in 1..=workload.policies {
         shorten_policy(client, &format!("p{policy}"));
     }
-    wait::until("expired and compacted files are gone", TIMEOUT, || {
+    wait::until("expired and compacted files are gone", || {
         (machine.files("expiring").is_empty() && machine.files("m").len() == 1).then_some(())
     });
     node.stop();
@@ -275,7 +272,7 @@ fn node_on_a_full_disk_starts_and_drops_data_as_root() {
         );
         assert_eq!(node.client().try_write("d", "m v=2 2").unwrap().status, 503);
         node.client().run("DROP DATABASE d");
-        wait::until("the files are gone", TIMEOUT, || {
+        wait::until("the files are gone", || {
             machine.files("m").is_empty().then_some(())
         });
 
@@ -332,7 +329,7 @@ fn node_whose_configuration_has_become_invalid_restarts_only_once_it_is_mended()
     fs::write(sandbox.write_config(), "[server]\nport = \"half typed").unwrap();
 
     node.set_limit("fsize", "unlimited");
-    wait::until("the node names the file", TIMEOUT, || {
+    wait::until("the node names the file", || {
         let log = sandbox.log();
         let mut obstacles = log
             .lines()
@@ -351,7 +348,7 @@ fn node_whose_configuration_has_become_invalid_restarts_only_once_it_is_mended()
         &quote_path(&wal_dir.with_file_name("other")),
     );
     sandbox.write_config();
-    wait::until("the node names the directories", TIMEOUT, || {
+    wait::until("the node names the directories", || {
         sandbox.log().contains("other directories").then_some(())
     });
 
@@ -384,7 +381,7 @@ fn node_that_runs_short_of_inodes_says_so_and_recovers_by_combining_files_as_roo
 
     // These are too few for the flush, which fails until the earlier days are combined.
     machine.leave_inodes(&node, 140);
-    wait::until("the node has lacked inodes", TIMEOUT, || {
+    wait::until("the node has lacked inodes", || {
         machine.sandbox.log().contains("free inodes").then_some(())
     });
     wait_until_recovered(client);
@@ -405,11 +402,11 @@ fn shortage_of_inodes_wakes_the_compactor_of_a_node_with_nothing_to_flush_as_roo
     }
 
     machine.leave_inodes(&node, 200);
-    wait::until("the node has lacked inodes", TIMEOUT, || {
+    wait::until("the node has lacked inodes", || {
         let _measures_the_disks = client.get("/health");
         machine.sandbox.log().contains("free inodes").then_some(())
     });
-    wait::until("the node takes writes", TIMEOUT, || {
+    wait::until("the node takes writes", || {
         (client.try_write("d", "m v=1").ok()?.status == 204).then_some(())
     });
 }
@@ -423,12 +420,12 @@ fn flush_that_lacks_inodes_leaves_no_file_and_the_node_starts_again_as_root() {
     node.client()
         .write("d", &(old_day(100, 0) + &old_day(100, 1)));
 
-    wait::until("writes are rejected", TIMEOUT, || {
+    wait::until("writes are rejected", || {
         let reply = node.client().try_write("d", &old_day(1, 0)).ok()?;
         (reply.status == 503 && reply.text().contains("free inodes")).then_some(())
     });
     assert!(!compact(node.client(), "m"));
-    wait::until("the files of the flush are removed", TIMEOUT, || {
+    wait::until("the files of the flush are removed", || {
         find_files(&machine.sandbox.path().join("small/data"), ".parquet")
             .is_empty()
             .then_some(())

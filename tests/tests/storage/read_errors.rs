@@ -3,12 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Child;
-use std::time::Duration;
 
 use process_tests::node::{find_files, kill_and_reap};
 use process_tests::{Cluster, DiskSnapshot, Node, Sandbox, binary, tests_path, tools, wait};
 
-const TIMEOUT: Duration = Duration::from_secs(90);
 /// Enough to fill several blocks of a log.
 const BATCHES: u64 = 8;
 const BATCH_POINTS: u64 = 1_000;
@@ -69,11 +67,9 @@ fn assert_has_all_points(node: &Node, case: &str) {
 
 /// Ends a program once it has started. Returns false if it has exited by itself.
 fn starts(mut child: Child, has_started: impl Fn() -> bool) -> bool {
-    let is_started = wait::until("the start ends", TIMEOUT, || {
-        match child.try_wait().unwrap() {
-            Some(_) => Some(false),
-            None => has_started().then_some(true),
-        }
+    let is_started = wait::until("the start ends", || match child.try_wait().unwrap() {
+        Some(_) => Some(false),
+        None => has_started().then_some(true),
     });
     kill_and_reap(&mut child);
     is_started
@@ -169,7 +165,7 @@ fn node_that_restarts_itself_tries_again_after_a_read_error() {
     assert_eq!(node.client().try_write("d", "m v=1 1").unwrap().status, 503);
     node.set_limit("fsize", "unlimited");
 
-    wait::until("the node takes writes", TIMEOUT, || {
+    wait::until("the node takes writes", || {
         let reply = node.client().try_write("d", "probe v=1 1").ok()?;
         (reply.status == 204).then_some(())
     });
@@ -179,7 +175,7 @@ fn node_that_restarts_itself_tries_again_after_a_read_error() {
 
 #[test]
 fn read_error_in_the_stores_of_a_replicator_does_not_empty_them() {
-    let mut cluster = Cluster::start(2);
+    let mut cluster = Cluster::new(2).with_elections().start_all();
     cluster.create_database("d");
     cluster.nodes[1].kill();
     let node = &mut cluster.nodes[0];

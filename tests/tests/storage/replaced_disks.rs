@@ -2,14 +2,11 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
 
 use process_tests::disk::SmallDisk;
 use process_tests::node::{find_files, quote_path};
-use process_tests::{Cluster, Node, Sandbox, tools, wait};
+use process_tests::{Cluster, Node, Sandbox, environment, tools, wait};
 
-const TIMEOUT: Duration = Duration::from_secs(90);
 const DISK_MIB: u32 = 400;
 const RESTART_MESSAGE: &str = "restarting to recover";
 
@@ -44,9 +41,7 @@ fn mend_disks(node: &Node) {
 
 /// Copies a directory of a running node. `cp` would fail if the node removed a file meanwhile.
 fn copy_while_frozen(node: &Node, from: &Path, to: &Path) {
-    node.freeze();
-    copy_contents(from, to);
-    node.signal("CONT");
+    node.frozen(|| copy_contents(from, to));
 }
 
 fn replace_wal(sandbox: &Sandbox) {
@@ -55,11 +50,11 @@ fn replace_wal(sandbox: &Sandbox) {
 }
 
 fn wait_for_log(sandbox: &Sandbox, text: &str) {
-    wait::until(text, TIMEOUT, || sandbox.log().contains(text).then_some(()));
+    wait::until(text, || sandbox.log().contains(text).then_some(()));
 }
 
 fn write_third_point(node: &Node) {
-    wait::until("the node takes writes", TIMEOUT, || {
+    wait::until("the node takes writes", || {
         let reply = node.client().try_write("d", "m v=1 3").ok()?;
         (reply.status == 204).then_some(())
     });
@@ -78,7 +73,12 @@ fn assert_recovers(sandbox: &Sandbox, node: Node) {
 }
 
 fn copy_contents(from: &Path, to: &Path) {
-    tools::run(Command::new("cp").arg("-a").arg(from.join(".")).arg(to));
+    tools::run(
+        environment::command("cp")
+            .arg("-a")
+            .arg(from.join("."))
+            .arg(to),
+    );
 }
 
 #[test]
@@ -130,10 +130,11 @@ fn node_restarts_not_beneath_its_unmounted_disk_but_once_that_is_back_as_root() 
     assert_eq!(node.client().get("/health").status, 503);
     assert_eq!(find_files(&mount_point, ".parquet").len(), 0);
 
-    node.freeze();
-    let _same_disk = SmallDisk::mount(&mount_point, DISK_MIB);
-    copy_contents(&contents, &mount_point);
-    node.signal("CONT");
+    let _same_disk = node.frozen(|| {
+        let disk = SmallDisk::mount(&mount_point, DISK_MIB);
+        copy_contents(&contents, &mount_point);
+        disk
+    });
     assert_recovers(&sandbox, node);
 }
 
@@ -155,10 +156,10 @@ fn node_does_not_restart_into_a_copy_that_lacks_its_latest_writes() {
     copy_while_frozen(&node, &disk, &copy);
     node.client().write("d", "m v=1 2");
 
-    node.freeze();
-    fs::rename(&disk, sandbox.path().join("original")).unwrap();
-    fs::rename(copy, &disk).unwrap();
-    node.signal("CONT");
+    node.frozen(|| {
+        fs::rename(&disk, sandbox.path().join("original")).unwrap();
+        fs::rename(copy, &disk).unwrap();
+    });
     wait_for_log(&sandbox, "only an earlier copy of the WAL");
     assert!(!sandbox.log().contains(RESTART_MESSAGE));
     assert_eq!(count(&node), 2);
@@ -189,25 +190,25 @@ fn node_whose_restart_has_failed_does_not_try_again_in_empty_directories() {
 
     let names = ["data", "wal", "meta"];
     let away = |name| sandbox.path().join(format!("{name}-away"));
-    node.freeze();
-    for name in names {
-        fs::rename(sandbox.path().join(name), away(name)).unwrap();
-    }
-    node.signal("CONT");
+    node.frozen(|| {
+        for name in names {
+            fs::rename(sandbox.path().join(name), away(name)).unwrap();
+        }
+    });
     wait_for_log(&sandbox, "it has no catalog");
 
-    node.freeze();
-    for name in names {
-        fs::rename(away(name), sandbox.path().join(name)).unwrap();
-    }
-    fs::remove_dir(probe).unwrap();
-    node.signal("CONT");
+    node.frozen(|| {
+        for name in names {
+            fs::rename(away(name), sandbox.path().join(name)).unwrap();
+        }
+        fs::remove_dir(probe).unwrap();
+    });
     assert_recovers(&sandbox, node);
 }
 
 #[test]
 fn peer_gets_the_points_that_only_the_memory_of_a_node_with_a_replaced_wal_had() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     cluster.set("wal", "sync", "'interval'");
     cluster.nodes[0].sandbox.ignore_file_size_signal();
     let mut cluster = cluster.start_all();
@@ -266,13 +267,13 @@ fn stop_right_after_a_mount_changes_nothing_on_the_mounted_disk() {
         node.client().run("CREATE DATABASE d");
         node.client().write("d", "m v=1 2\nm v=1 3");
 
-        node.freeze();
-        for name in mounted {
-            exchange_disk(&sandbox, name);
-        }
-        let files = read_files(&sandbox, mounted);
-        node.signal("TERM");
-        node.signal("CONT");
+        let files = node.frozen(|| {
+            for name in mounted {
+                exchange_disk(&sandbox, name);
+            }
+            node.signal("TERM");
+            read_files(&sandbox, mounted)
+        });
         node.wait_stopped();
         assert!(read_files(&sandbox, mounted) == files, "{mounted:?}");
 

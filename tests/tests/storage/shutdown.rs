@@ -2,15 +2,11 @@
 //! configured. Also covers the notifications to systemd.
 
 use std::os::unix::net::UnixDatagram;
-use std::time::Duration;
 
 use process_tests::client::url_encode;
 use process_tests::raw::RawConnection;
 use process_tests::{Sandbox, tests_path, tools, wait};
 use serde_json::json;
-
-/// The time limit for the node to react.
-const REACTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[test]
 fn shutdown_finishes_running_request_and_rejects_new_ones() {
@@ -26,7 +22,7 @@ fn shutdown_finishes_running_request_and_rejects_new_ones() {
     node.signal("TERM");
     // The idle connection is closed, and the node no longer listens.
     assert_eq!(idle.read_to_end().unwrap(), "");
-    wait::until("the port is closed", REACTION_TIMEOUT, || {
+    wait::until("the port is closed", || {
         RawConnection::connect(node.address())
             .is_err()
             .then_some(())
@@ -98,9 +94,7 @@ fn shutdown_is_clean_if_an_abandoned_query_ends_during_the_exit() {
     let target = format!("/query?db=db&async=true&q={query}");
     let reply = node.client().send("POST", &target, &[], b"").unwrap();
     assert_eq!(reply.status, 204);
-    wait::until("the query stalls", REACTION_TIMEOUT, || {
-        stalled.exists().then_some(())
-    });
+    wait::until("the query stalls", || stalled.exists().then_some(()));
 
     node.stop();
 }
@@ -114,7 +108,7 @@ fn request_exceeding_grace_period_is_logged_and_abandoned() {
     let head = "POST /write?db=db&p=secret HTTP/1.1\r\nHost: test\r\nX-Request-Id: slow-1\r\nContent-Length: 7\r\n\r\nm";
     in_flight.send(head.as_bytes()).unwrap();
     // Two requests are in flight: the write, and the request for the metrics.
-    wait::until("it runs", REACTION_TIMEOUT, || {
+    wait::until("it runs", || {
         let metrics = node.client().get("/metrics").text();
         metrics
             .contains("\nhyperbytedb_http_requests_in_flight 2\n")
@@ -136,7 +130,7 @@ fn sighup_without_certificates_is_harmless() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.signal("HUP");
-    wait::until("the signal is logged", REACTION_TIMEOUT, || {
+    wait::until("the signal is logged", || {
         sandbox.log().contains("SIGHUP").then_some(())
     });
     assert_eq!(node.client().get("/ping").status, 204);
@@ -161,7 +155,7 @@ fn supervisor_is_notified_when_ready() {
     let mut sandbox = Sandbox::new();
     let socket_path = sandbox.path().join("notify");
     let supervisor = UnixDatagram::bind(&socket_path).unwrap();
-    supervisor.set_read_timeout(Some(REACTION_TIMEOUT)).unwrap();
+    supervisor.set_read_timeout(Some(wait::DEADLINE)).unwrap();
     let variable = format!("NOTIFY_SOCKET={}", socket_path.display());
     sandbox.launcher = vec!["env".into(), variable];
     let node = sandbox.start();

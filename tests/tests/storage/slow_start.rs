@@ -1,12 +1,10 @@
 //! What clients get from a node that takes long to load its data.
 
 use std::fs::{self, File};
-use std::process::Command;
-use std::time::Duration;
 
 use process_tests::node::kill_and_reap;
 use process_tests::raw::RawConnection;
-use process_tests::{Client, Sandbox, tools, wait};
+use process_tests::{Client, Sandbox, environment, tools, wait};
 
 #[test]
 fn starting_node_holds_requests_then_refuses_them_with_its_progress_and_serves_held_ones() {
@@ -18,11 +16,9 @@ fn starting_node_holds_requests_then_refuses_them_with_its_progress_and_serves_h
 
     // The start reads the logs of the WAL, and hangs at a pipe until somebody opens its other end.
     let pipe = sandbox.wal_dir().join("999999.log");
-    tools::run(Command::new("mkfifo").arg(&pipe));
+    tools::run(environment::command("mkfifo").arg(&pipe));
     let mut process = sandbox.spawn();
-    let mut held = wait::until("the port is open", Duration::from_secs(60), || {
-        RawConnection::connect(&address).ok()
-    });
+    let mut held = wait::until("the port is open", || RawConnection::connect(&address).ok());
 
     let client = Client::new(&format!("http://{address}"));
     let replies = std::thread::scope(|scope| {

@@ -11,8 +11,6 @@ use process_tests::{Node, S3Service, Sandbox, tools, wait};
 
 use crate::bucket::{manifest_files, s3_sandbox};
 
-const TIMEOUT: Duration = Duration::from_secs(120);
-
 fn write_items(node: &Node, count: usize, time: usize) {
     let lines: Vec<String> = (0..count)
         .map(|item| format!("item{item} v=1 {time}"))
@@ -21,7 +19,7 @@ fn write_items(node: &Node, count: usize, time: usize) {
 }
 
 fn wait_for_flush(node: &Node) {
-    wait::until("the points are flushed", TIMEOUT, || {
+    wait::until("the points are flushed", || {
         let metrics = node.client().get("/metrics").text();
         metrics
             .contains("\nhyperbytedb_memtable_bytes 0\n")
@@ -38,7 +36,7 @@ fn points_of_over_250_measurements_reach_the_bucket_and_survive_the_loss_of_the_
     node.client().run("CREATE DATABASE d");
 
     write_items(&node, ITEMS, 1);
-    wait::until("all files are in the bucket", TIMEOUT, || {
+    wait::until("all files are in the bucket", || {
         (manifest_files(&service).len() == ITEMS).then_some(())
     });
     node.stop();
@@ -67,7 +65,7 @@ fn tiny_files_wait_for_twelve_unless_the_user_has_set_their_number() {
             write_items(&node, 1, time);
             wait_for_flush(&node);
         }
-        wait::until("the files are compacted", TIMEOUT, || {
+        wait::until("the files are compacted", || {
             (sandbox.data_files(".parquet").len() == 1).then_some(())
         });
     }
@@ -159,13 +157,13 @@ fn new_points_reach_a_slow_bucket_before_the_old_files_are_all_deleted() {
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
     write_items(&node, ITEMS, 1);
-    wait::until("all files are in the bucket", TIMEOUT, || {
+    wait::until("all files are in the bucket", || {
         (manifest_files(&service).len() == ITEMS).then_some(())
     });
 
     node.client().run("DROP DATABASE d; CREATE DATABASE d");
     let wait_for_deletes = |count| {
-        wait::until("files are deleted", TIMEOUT, || {
+        wait::until("files are deleted", || {
             (deletes.load(Ordering::SeqCst) >= count).then_some(())
         });
     };
@@ -176,7 +174,7 @@ fn new_points_reach_a_slow_bucket_before_the_old_files_are_all_deleted() {
 
     // The count is read first, so a test that is held up cannot fail.
     let mut deletes_before_upload = 0;
-    wait::until("the new file is in the bucket", TIMEOUT, || {
+    wait::until("the new file is in the bucket", || {
         let count = deletes.load(Ordering::SeqCst);
         if manifest_files(&service).len() == 1 {
             return Some(());

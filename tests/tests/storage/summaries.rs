@@ -11,7 +11,6 @@ use std::fs;
 use std::ops::Range;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use process_tests::cluster::wipe;
 use process_tests::disk::disk_usage;
@@ -20,8 +19,6 @@ use process_tests::random::{SeededRng, seed};
 use process_tests::{Node, S3Service, Sandbox, tools, wait};
 
 use model::{ALL_DAYS, DAY, DAYS, HOUR, Model, SECOND, day_start, panel};
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A node that never merges files on its own, and summarises each file as soon as it is flushed.
 fn eager_sandbox() -> Sandbox {
@@ -107,7 +104,7 @@ fn wait_for_summaries(sandbox: &Sandbox, node: &Node) {
         let expected = (expected_summary_files(sandbox), [0, total_bytes(&files)]);
         ((files, gauges), expected)
     };
-    let settled = wait::within(TIMEOUT, || {
+    let settled = wait::within(wait::DEADLINE, || {
         let (actual, expected) = state();
         (actual == expected).then_some(())
     });
@@ -123,7 +120,7 @@ fn check_summarized(node: &Node, model: &Model) {
 
 /// Waits until the panel over all days reads no raw row. It must be right in the meantime too.
 fn wait_until_summarized(node: &Node, model: &Model) {
-    wait::until("the panel uses only summaries", TIMEOUT, || {
+    wait::until("the panel uses only summaries", || {
         model.check(node, ALL_DAYS);
         (summarized_rows(node, &panel(&ALL_DAYS)) == model.rows()).then_some(())
     });
@@ -218,9 +215,7 @@ fn missing_truncated_and_swapped_summaries_are_rebuilt() {
 
     let node = flush_by_restart(&sandbox, node);
     // Otherwise the node may write a summary into the directory just before that is removed.
-    node.freeze();
-    fs::remove_dir_all(summary_dir(&sandbox)).unwrap();
-    node.signal("CONT");
+    node.frozen(|| fs::remove_dir_all(summary_dir(&sandbox)).unwrap());
     wait_until_summarized(&node, &model);
     assert_eq!(node.client().get("/health").status, 200);
 }
@@ -274,7 +269,7 @@ fn kill_while_summaries_are_written_leaves_right_answers_and_no_strays() {
     for _round in 0..4 {
         let known_files = summary_files(&sandbox);
         node = flush_by_restart(&sandbox, node);
-        wait::until("a new summary", TIMEOUT, || {
+        wait::until("a new summary", || {
             (!summary_files(&sandbox).is_subset(&known_files)).then_some(())
         });
         node.kill();
@@ -299,7 +294,7 @@ fn summaries_follow_deletes_and_compactions() {
     let sandbox = eager_sandbox();
     let (node, mut model) = start_summarized(&sandbox, &mut rng);
     model.delete(&node, day_start(0)..day_start(2));
-    wait::until("two summaries are gone", TIMEOUT, || {
+    wait::until("two summaries are gone", || {
         (summary_files(&sandbox).len() == DAYS - 2).then_some(())
     });
     check_summarized(&node, &model);
@@ -326,7 +321,7 @@ fn summaries_are_removed_with_dropped_and_expired_data() {
         compact(&node);
         check_summarized(&node, &model);
         let _removed = node.client().query("d", statement);
-        wait::until(statement, TIMEOUT, || {
+        wait::until(statement, || {
             (sandbox.data_files("").is_empty() && metric(&node, "summaries_bytes") == 0)
                 .then_some(())
         });
@@ -369,7 +364,7 @@ fn summaries_of_dense_and_sparse_series_add_at_most_15_percent() {
 }
 
 fn wait_for_eviction(sandbox: &Sandbox) {
-    wait::until("all files are evicted", TIMEOUT, || {
+    wait::until("all files are evicted", || {
         let is_evicted = sandbox.data_files(".parquet.away").len() == DAYS;
         (is_evicted && sandbox.data_files(".parquet").is_empty()).then_some(())
     });

@@ -3,8 +3,6 @@
 //!
 //! `LOG_CYCLES` sets the number of flushes. `TEST_SEED` reproduces the values of an earlier run.
 
-use std::time::Duration;
-
 use process_tests::disk::disk_usage;
 use process_tests::random::{SeededRng, seed};
 use process_tests::{Node, Sandbox, setting, wait};
@@ -15,7 +13,6 @@ const BATCH_POINTS: u64 = 2_000;
 const TEXT_BYTES: usize = 1_000;
 /// The disk space that the WAL may use beyond the size of its remaining entries.
 const SLACK_BYTES: u64 = 128 << 20;
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Consecutive points with random texts.
 fn lines(first: u64, rng: &mut SeededRng) -> String {
@@ -52,7 +49,7 @@ fn wal_frees_disk_space_after_each_flush() {
             peak_bytes = peak_bytes.max(disk_usage(&sandbox.wal_dir()));
         }
         let wait_for_truncation = |node: &Node| {
-            wait::until("the WAL frees its disk space", TIMEOUT, || {
+            wait::until("the WAL frees its disk space", || {
                 let bytes = disk_usage(&sandbox.wal_dir());
                 (bytes <= unflushed_bytes(node) + SLACK_BYTES).then_some(bytes)
             })

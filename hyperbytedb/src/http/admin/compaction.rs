@@ -167,6 +167,7 @@ impl CompactionQueue {
                 engine.await_deletes();
                 engine.flush()?;
             }
+            engine.await_purges();
             Ok(())
         };
         let result = tokio::task::spawn_blocking(compact).await;

@@ -1,8 +1,9 @@
 //! Tests the metadata that is read from a server's directories: identity, warnings and precreated shards.
 
 use chrono::Utc;
+use test_support::wait;
 
-use crate::server::{InfluxServer, wait_until};
+use crate::server::InfluxServer;
 use crate::{MONDAY, SECOND, assert_same_points, open_path, query_all_points, read};
 
 #[test]
@@ -40,7 +41,7 @@ fn precreated_shard_reads_as_empty() {
         "CREATE DATABASE plant WITH SHARD DURATION {seconds}s"
     ));
     server.write("plant", "autogen", "m v=1");
-    wait_until(|| server.shards().len() == 2);
+    wait::until_true("the second shard exists", || server.shards().len() == 2);
     // Touch `meta.db`: the server may have precreated the second group before it created the first shard's directories.
     server.query("CREATE DATABASE later");
     let expected = query_all_points(&server);

@@ -5,8 +5,9 @@ use std::path::Path;
 use chrono::{DateTime, SecondsFormat, Utc};
 use influxdb_files::{CorruptionKind, Error};
 use rand::RngExt;
+use test_support::wait;
 
-use crate::server::{InfluxServer, files_below, wait_until};
+use crate::server::{InfluxServer, files_below};
 use crate::{
     MONDAY, WEEK, assert_same_points, open_path, query_all_points, read_dataset, seeded_rng,
 };
@@ -47,7 +48,9 @@ fn full_and_incremental_backups_together_contain_the_same_data_as_the_server() {
                 file.extension()
                     .is_some_and(|extension| extension == "tombstone" || extension == "tmp")
             };
-            wait_until(|| !files_below(&data).iter().any(|file| is_pending(file)));
+            wait::until_true("no file is pending", || {
+                !files_below(&data).iter().any(|file| is_pending(file))
+            });
         }
         let expected = query_all_points(&server);
         let next_since = last_modified(&data);

@@ -4,13 +4,14 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Child, Stdio};
 
 use chrono::Utc;
 use serde_json::Value;
 use tempfile::TempDir;
+use test_support::environment;
 use test_support::ports::free_address;
+use test_support::wait;
 
 pub struct InfluxServer {
     process: Child,
@@ -27,7 +28,7 @@ impl Drop for InfluxServer {
 
 impl InfluxServer {
     pub fn start() -> Self {
-        let version = Command::new("influxd").arg("version").output();
+        let version = environment::command("influxd").arg("version").output();
         version.expect("influxd is not installed: run `scripts/setup tests`");
         let directory = TempDir::with_prefix("influxdb-files-").expect("a directory");
         let http_address = free_address();
@@ -40,7 +41,7 @@ impl InfluxServer {
         .expect("a file");
         let log = fs::File::create(directory.path().join("log")).expect("a log");
         // Limit the address space: a faulty statement once exhausted a machine's memory.
-        let process = Command::new("prlimit")
+        let process = environment::command("prlimit")
             .args(["--as=16000000000", "influxd", "run", "-config"])
             .arg(config)
             .stdout(Stdio::null())
@@ -53,16 +54,11 @@ impl InfluxServer {
             rpc_address,
             directory,
         };
-        let deadline = Instant::now() + Duration::from_secs(30);
-        while TcpStream::connect(&server.http_address).is_err() {
+        wait::eventually(|| {
             let log = || fs::read_to_string(server.directory.path().join("log"));
-            assert!(
-                Instant::now() < deadline,
-                "InfluxDB did not start: {:?}",
-                log()
-            );
-            std::thread::sleep(Duration::from_millis(10));
-        }
+            let is_listening = TcpStream::connect(&server.http_address).is_ok();
+            assert!(is_listening, "InfluxDB did not start: {:?}", log());
+        });
         server
     }
 
@@ -152,8 +148,8 @@ impl InfluxServer {
         let path = self.directory.path().join(name);
         // A portable backup would overwrite another one made in the same second.
         let manifest = || Utc::now().format("%Y%m%dT%H%M%SZ.manifest").to_string();
-        wait_until(|| !path.join(manifest()).exists());
-        let mut command = Command::new("influxd");
+        wait::until_true("the next second", || !path.join(manifest()).exists());
+        let mut command = environment::command("influxd");
         command
             .args(["backup", "-host", &self.rpc_address])
             .args(arguments);
@@ -176,14 +172,6 @@ impl InfluxServer {
         let text = || String::from_utf8_lossy(&body);
         assert!(response.starts_with(b"HTTP/1.0 2"), "{}", text());
         body
-    }
-}
-
-pub fn wait_until(mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !condition() {
-        assert!(Instant::now() < deadline, "the condition never came true");
-        std::thread::sleep(Duration::from_millis(10));
     }
 }
 

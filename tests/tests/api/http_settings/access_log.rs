@@ -2,15 +2,11 @@
 
 use std::fs::{self, OpenOptions};
 use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::time::Duration;
 
 use process_tests::client::url_encode;
 use process_tests::node::quote_path;
 use process_tests::raw::RawConnection;
-use process_tests::{Client, InfluxDb, Sandbox, tools, wait};
-
-const TIMEOUT: Duration = Duration::from_secs(30);
+use process_tests::{Client, InfluxDb, Sandbox, environment, tools, wait};
 
 fn logging_to(sandbox: Sandbox, path: &Path) -> Sandbox {
     sandbox.with("logging", "access_log", "true").with(
@@ -27,7 +23,7 @@ fn sandbox_with_log() -> (Sandbox, PathBuf) {
 }
 
 fn wait_for_line(path: &Path, needle: &str) -> String {
-    wait::until(needle, TIMEOUT, || {
+    wait::until(needle, || {
         let log = fs::read_to_string(path).ok()?;
         let mut lines = log.split_inclusive('\n');
         let line = lines.find(|line| line.contains(needle) && line.ends_with('\n'))?;
@@ -200,7 +196,7 @@ fn path_that_cannot_be_opened_prevents_the_start() {
 
 /// Waits until both the process log and the metric report lost lines.
 fn wait_for_loss(sandbox: &Sandbox, client: &Client, cause: &str) {
-    wait::until("a report of lost lines", TIMEOUT, || {
+    wait::until("a report of lost lines", || {
         let metrics = client.get("/metrics").text();
         let name = "hyperbytedb_http_access_log_dropped_lines_total ";
         let count = metrics.lines().find_map(|line| line.strip_prefix(name))?;
@@ -220,7 +216,7 @@ fn full_disk_loses_lines_loudly_and_fails_no_request() {
 #[test]
 fn stuck_disk_loses_lines_loudly_and_stalls_neither_requests_nor_shutdown() {
     let (sandbox, path) = sandbox_with_log();
-    tools::run(Command::new("mkfifo").arg(&path));
+    tools::run(environment::command("mkfifo").arg(&path));
     let unread = OpenOptions::new().read(true).write(true).open(&path);
     let _unread = unread.unwrap();
     let node = sandbox.start();

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use process_tests::{Client, Sandbox, advice, wait};
 use serde_json::{Value, json};
 
-use super::{DAY_NS, HOUR_NS, MONDAY, TIMEOUT, values, write};
+use super::{DAY_NS, HOUR_NS, MONDAY, values, write};
 
 pub(super) fn sandbox() -> Sandbox {
     Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"")
@@ -24,7 +24,7 @@ pub(super) fn create_database(client: &Client, duration: &str) {
 /// Runs statements that start backfills. Returns the state and the error of each when all have ended.
 pub(super) fn backfill(client: &Client, statements: &str) -> Vec<(Value, Value)> {
     client.run(statements);
-    wait::until("the backfills end", TIMEOUT, || {
+    wait::until("the backfills end", || {
         let rows = client.rows("", "SHOW BACKFILLS");
         let has_ended = |row: &Vec<Value>| row[1] != "waiting" && row[1] != "running";
         let outcomes = rows.iter().map(|row| (row[1].clone(), row[7].clone()));

@@ -1,7 +1,6 @@
 //! How a node counts the writes of clients that send their credentials only after a 401.
 
 use std::net::{Ipv4Addr, TcpStream};
-use std::time::Duration;
 
 use process_tests::raw::RawConnection;
 use process_tests::{Node, wait};
@@ -9,7 +8,6 @@ use tokio::net::TcpSocket;
 
 use super::{Caller, OPERATOR, secured, set_up};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const TARGET: &str = "/write?db=first";
 
 /// The metric of the writes that have failed with a 4xx.
@@ -60,7 +58,7 @@ fn write_without_credentials_counts_as_failed_only_if_it_does_not_return_with_th
     write_without_header("/write?db=first&rp=autogen", "m v=1");
     let reply = connect_from_elsewhere(&node).request("POST", TARGET, "m v=1");
     assert_eq!(reply.unwrap().status, 401);
-    let failures = wait::until("the three challenges expire", TIMEOUT, || {
+    let failures = wait::until("the three challenges expire", || {
         assert_eq!(operator.send("POST", TARGET, b"m v=1").status, 204);
         Some(failed_writes(&operator)).filter(|failures| *failures >= 5)
     });

@@ -1,7 +1,7 @@
 //! Tokens and users in a cluster.
 
 use process_tests::client::url_encode;
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::cluster::ClusterNode;
 use process_tests::{Client, Cluster, Reply, wait};
 
 use serde_json::{Value, json};
@@ -9,14 +9,12 @@ use serde_json::{Value, json};
 use super::{Caller, OPERATOR, on_bucket, setup_body};
 
 fn wait_for_status(description: &str, expected: u16, status: impl Fn() -> u16) {
-    wait::until(description, RECOVERY_TIMEOUT, || {
-        (status() == expected).then_some(())
-    });
+    wait::until(description, || (status() == expected).then_some(()));
 }
 
 #[test]
 fn revoked_token_is_dead_on_every_node_also_one_that_was_down_or_wiped() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("auth", "enabled", "true");
     cluster.set("cluster", "secret", "\"what-all-three-share\"");
     let operator = |cluster: &Cluster, index| Caller::new(cluster.client(index), OPERATOR);
@@ -26,7 +24,7 @@ fn revoked_token_is_dead_on_every_node_also_one_that_was_down_or_wiped() {
     cluster.nodes[1].start();
     cluster.nodes[2].start();
     // An attempt whose outcome was unknown may have succeeded.
-    wait::until("the set-up is done", RECOVERY_TIMEOUT, || {
+    wait::until("the set-up is done", || {
         [201, 422]
             .contains(&set_up(operator(&cluster, 1)))
             .then_some(())
@@ -47,7 +45,7 @@ fn revoked_token_is_dead_on_every_node_also_one_that_was_down_or_wiped() {
     }
 
     cluster.nodes[2].kill();
-    wait::until("the token is revoked", RECOVERY_TIMEOUT, || {
+    wait::until("the token is revoked", || {
         let reply = operator(&cluster, 0).api("DELETE", &path, &Value::Null);
         [204, 404].contains(&reply.status).then_some(())
     });
@@ -68,14 +66,14 @@ fn revoked_token_is_dead_on_every_node_also_one_that_was_down_or_wiped() {
 
 /// Starts a cluster with authentication, and returns it with the operator's caller for each node.
 fn start_and_set_up(count: usize) -> (Cluster, Vec<Caller>) {
-    let mut cluster = Cluster::new(count);
+    let mut cluster = Cluster::new(count).with_elections();
     cluster.set("auth", "enabled", "true");
     cluster.set("cluster", "secret", "\"what-all-nodes-share\"");
     cluster.nodes.iter_mut().for_each(ClusterNode::start);
     let operators: Vec<Caller> = (0..count)
         .map(|index| Caller::new(cluster.client(index), OPERATOR))
         .collect();
-    wait::until("the set-up is done", RECOVERY_TIMEOUT, || {
+    wait::until("the set-up is done", || {
         let reply = operators[0].api("POST", "setup", &setup_body());
         [201, 422].contains(&reply.status).then_some(())
     });
@@ -152,7 +150,7 @@ fn execute(client: &Client, statements: &[&str]) {
             url_encode(OPERATOR),
             url_encode(statement)
         );
-        wait::eventually(RECOVERY_TIMEOUT, || {
+        wait::eventually(|| {
             let text = client.send("POST", &target, &[], ()).unwrap().text();
             assert!(!text.contains("error"), "{statement}: {text}");
         });
@@ -185,7 +183,7 @@ fn lagging_node_answers_a_write_with_503_where_a_newer_schema_could_allow_it() {
             "GRANT WRITE ON first TO agent",
         ],
     );
-    wait::eventually(RECOVERY_TIMEOUT, || {
+    wait::eventually(|| {
         let nodes = current.get(&format!("/cluster/nodes?u=any&p={}", url_encode(OPERATOR)));
         assert_eq!(nodes.text().matches("\"voter\"").count(), 3);
     });
@@ -224,7 +222,7 @@ fn lagging_node_answers_a_write_with_503_where_a_newer_schema_could_allow_it() {
 
     cluster.nodes[2].start_replicator();
     for target in NEWLY_ALLOWED.into_iter().rev() {
-        let status = wait::until(target, RECOVERY_TIMEOUT, || {
+        let status = wait::until(target, || {
             Some(write(target).status).filter(|status| *status != 503)
         });
         assert_eq!(status, 204, "{target}");
@@ -254,7 +252,7 @@ fn new_grant_is_not_denied_by_another_node_right_after_it() {
 
         let other = &operators[(round + 1) % 3].client;
         let target = format!("d{round}&u=agent&p=secret");
-        let reply = wait::until(&target, RECOVERY_TIMEOUT, || {
+        let reply = wait::until(&target, || {
             Some(write_point(other, LINE_ROUTES[round / 3], &target))
                 .filter(|reply| reply.status != 503)
         });

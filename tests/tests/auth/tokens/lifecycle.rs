@@ -1,7 +1,6 @@
 //! How tokens are created, kept and ended.
 
 use std::fs;
-use std::time::Duration;
 
 use process_tests::client::url_encode;
 use process_tests::node::find_files;
@@ -277,7 +276,7 @@ fn logs_omit_a_token_with_a_colon_or_in_the_wrong_place() {
     assert_eq!(node.client().get(&as_user).status, 401);
     operator.api("DELETE", &format!("authorizations/{token}"), &Value::Null);
     operator.with(PASSWORD).get("me");
-    let log = wait::until("all are logged", Duration::from_secs(60), || {
+    let log = wait::until("all are logged", || {
         Some(sandbox.log())
             .filter(|log| log.matches("[httpd]").count() >= 5 && log.contains("/me HTTP"))
     });

@@ -9,7 +9,8 @@ use serde_json::Value;
 
 use super::{Caller, on_all, secured, set_up, succeeded};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// Well below `server.idle_timeout_secs`, after which the node gives up a stalled client anyway.
+const KILL_DEADLINE: Duration = Duration::from_secs(30);
 /// Its answer is larger than the buffers between node and client.
 const SCRIPT: &str = r#"from(bucket: "first") |> range(start: 0, stop: 2000000) |> aggregateWindow(every: 1s, fn: count)"#;
 
@@ -45,7 +46,7 @@ fn token_lists_and_kills_only_its_own_queries_and_the_operator_sees_whose_they_a
     )
     .unwrap();
 
-    let row = wait::until("the script runs", TIMEOUT, || running_script(&operator));
+    let row = wait::until("the script runs", || running_script(&operator));
     assert!(
         row.contains(&path.trim_start_matches("authorizations/").into()),
         "{row:?}"
@@ -55,7 +56,7 @@ fn token_lists_and_kills_only_its_own_queries_and_the_operator_sees_whose_they_a
     assert!(!succeeded(&other.query("", &kill)));
     assert_eq!(running_script(&own).unwrap()[0], row[0]);
     own.run("", &kill);
-    wait::until("the script has ended", TIMEOUT, || {
+    wait::until_within("the script has ended", KILL_DEADLINE, || {
         running_script(&operator).is_none().then_some(())
     });
 }

@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 use super::rights::all_access;
 use super::{Caller, OPERATOR, secured, set_up, text};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const DAY_NS: u64 = 86_400_000_000_000;
 
 /// A node behind a proxy that can be switched off.
@@ -47,7 +46,7 @@ impl Destination {
     }
 
     fn wait_for(&self, statement: &str, wanted: &Value) {
-        wait::until(&format!("{statement} gives {wanted}"), TIMEOUT, || {
+        wait::until(&format!("{statement} gives {wanted}"), || {
             (rows(&self.caller, statement) == *wanted).then_some(())
         });
     }
@@ -71,9 +70,7 @@ fn create_stream(source: &Caller, url: &str, mut body: Value) -> String {
 }
 
 fn wait_for_stream(source: &Caller, path: &str, member: &str, holds: impl Fn(&Value) -> bool) {
-    wait::until(member, TIMEOUT, || {
-        holds(&source.get(path)[member]).then_some(())
-    });
+    wait::until(member, || holds(&source.get(path)[member]).then_some(()));
 }
 
 fn wait_until_sent(source: &Caller, path: &str) {
@@ -90,7 +87,7 @@ fn wait_for_lag(source: &Caller, path: &str) {
     wait_for_stream(source, path, "lagSeconds", |seconds| {
         seconds.as_u64() > Some(1)
     });
-    wait::until("the metric shows the lag", TIMEOUT, || {
+    wait::until("the metric shows the lag", || {
         (metric(source, "hyperbytedb_stream_lag_seconds") > 1.0).then_some(())
     });
 }
@@ -187,7 +184,7 @@ fn refused_point_is_counted_and_an_update_repeats_only_its_request() {
     assert_eq!(rows(&far.caller, "SELECT w FROM m")[0][1], 4);
     far.caller
         .run("first", "DROP MEASUREMENT m; DROP MEASUREMENT n");
-    wait::until("the update has sent the point", TIMEOUT, || {
+    wait::until("the update has sent the point", || {
         source.expect(200, "PATCH", &path, &json!({}));
         wait::within(Duration::from_secs(3), || {
             (rows(&far.caller, "SELECT v FROM m")[0][1] == 2).then_some(())
@@ -269,7 +266,7 @@ fn subscribe(from: &Caller, to: &Destination) {
 }
 
 fn wait_for_subscription(caller: &Caller, delivered: f64, lost: f64) {
-    let counts = wait::until("the subscription has handled all points", TIMEOUT, || {
+    let counts = wait::until("the subscription has handled all points", || {
         let names = ["points_total", "points_lost_total"];
         let counts = names.map(|name| metric(caller, &format!("hyperbytedb_subscription_{name}")));
         (counts[0] + counts[1] >= delivered + lost).then_some(counts)

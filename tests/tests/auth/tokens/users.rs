@@ -1,6 +1,5 @@
 //! Users, their roles, and logins for 1.x clients.
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::raw::RawConnection;
 use process_tests::{Cluster, wait};
 use serde_json::{Value, json};
@@ -185,7 +184,7 @@ fn login_and_its_status_reach_every_node() {
     cluster.nodes[0].start();
     cluster.nodes[1].start();
     let operators = [0, 1].map(|index| Caller::new(cluster.client(index), super::OPERATOR));
-    wait::until("both nodes are set up", RECOVERY_TIMEOUT, || {
+    wait::until("both nodes are set up", || {
         operators[0].api("POST", "setup", &super::setup_body());
         let mut statuses = operators.iter().map(|it| it.write("first", "m v=1").status);
         statuses.all(|status| status == 204).then_some(())
@@ -198,9 +197,7 @@ fn login_and_its_status_reach_every_node() {
             create_login(here, &body, "weighs-sacks"),
             format!("{name}:weighs-sacks"),
         );
-        wait::until("the login works", RECOVERY_TIMEOUT, || {
-            rights(there, &login)[1].then_some(())
-        });
+        wait::until("the login works", || rights(there, &login)[1].then_some(()));
         if name == "scale" {
             create_user(there, name);
             assert_eq!(rights(here, &login), [false, true]);
@@ -501,11 +498,11 @@ fn agents_that_share_a_password_are_all_served_after_a_restart() {
             .collect();
 
         // The node finds all requests at once.
-        node.freeze();
-        for agent in &mut agents {
-            agent.send_request("POST", &target, "m v=1").unwrap();
-        }
-        node.signal("CONT");
+        node.frozen(|| {
+            for agent in &mut agents {
+                agent.send_request("POST", &target, "m v=1").unwrap();
+            }
+        });
         for agent in &mut agents {
             assert_eq!(agent.read_reply().unwrap().status, 204, "{credentials}");
         }

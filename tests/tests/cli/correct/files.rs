@@ -5,11 +5,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
-use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::node::kill_and_reap;
-use process_tests::{advice, tools};
+use process_tests::{advice, tools, wait};
 
 use super::{Home, parse_values};
 use crate::influx::assert_failure;
@@ -38,7 +37,7 @@ fn kill_at_request(
     let proxy = HttpFaultProxy::with_interceptor(home.node.address(), 0, Box::new(hold));
 
     let mut child = command(&proxy.url()).stdout(Stdio::null()).spawn().unwrap();
-    arrived.recv_timeout(Duration::from_secs(60)).unwrap();
+    arrived.recv_timeout(wait::DEADLINE).unwrap();
     while_stopped();
     kill_and_reap(&mut child);
     drop(release);

@@ -1,7 +1,5 @@
 //! What becomes of the results of continuous queries if the user follows the output.
 
-use std::time::Duration;
-
 use process_tests::{tools, wait};
 use serde_json::{Value, json};
 
@@ -15,7 +13,7 @@ const NEW_YEAR_NS: i64 = 1_735_689_600_000_000_000;
 fn backfill(home: &Home, statement: &str) {
     let client = home.node.client();
     execute(client, statement);
-    wait::eventually(Duration::from_secs(60), || {
+    wait::eventually(|| {
         let backfills = client.query("d", "SHOW BACKFILLS").to_string();
         assert!(
             !backfills.contains("waiting") && !backfills.contains("running"),
@@ -239,7 +237,7 @@ fn printed_backfills_correct_a_roll_up_and_the_roll_up_of_its_results() {
         client.run(backfill);
     }
 
-    wait::eventually(Duration::from_secs(60), || {
+    wait::eventually(|| {
         assert_eq!(
             client.rows("d", "SELECT v FROM days")[0][1],
             json!(20),

@@ -1,7 +1,6 @@
 //! Corrections that move points in time. The model covers their conflicts and interruptions.
 
 use std::fs;
-use std::time::Duration;
 
 use process_tests::{advice, tools, wait};
 use serde_json::json;
@@ -101,7 +100,7 @@ fn move_to_a_time_that_is_out_of_range_expired_or_shared_changes_nothing() {
 }
 
 fn wait_for_backfills(home: &Home) {
-    wait::eventually(Duration::from_secs(60), || {
+    wait::eventually(|| {
         let states = home.node.client().query("d", "SHOW BACKFILLS").to_string();
         assert!(
             !states.contains("waiting") && !states.contains("running"),

@@ -3,9 +3,8 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
-use std::process::Command;
 
-use process_tests::{Node, Sandbox, tools};
+use process_tests::{Node, Sandbox, environment, tools};
 use serde_json::{Value, json};
 
 use super::influxdb_files::{quoted_lines, refusal, run_quoted_command};
@@ -362,7 +361,7 @@ fn only_the_nodes_user_gains_access_to_the_volume_as_root() {
         RENAME,
     ]));
     let can_read = |user, group, name| {
-        let status = Command::new("test")
+        let status = environment::command("test")
             .args(["-r", &path(name)])
             .uid(user)
             .gid(group)

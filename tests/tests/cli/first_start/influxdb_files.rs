@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use process_tests::{InfluxDb, Sandbox, binary, tools};
+use process_tests::{InfluxDb, Sandbox, binary, environment, tools};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -35,7 +35,12 @@ pub(crate) fn container(
         if !place.is_empty() {
             let to = sandbox.path().join(place);
             fs::create_dir_all(to.parent().unwrap()).unwrap();
-            tools::run(Command::new("cp").arg("-a").arg(files.join(name)).arg(to));
+            tools::run(
+                environment::command("cp")
+                    .arg("-a")
+                    .arg(files.join(name))
+                    .arg(to),
+            );
         }
     }
     fs::write(sandbox.path().join("influxdb.conf"), conf).unwrap();
@@ -88,7 +93,7 @@ pub(crate) fn run_quoted_command(sandbox: &Sandbox, message: &str) -> Command {
 
 /// The names, owners, modes, sizes and times of all files in some directories.
 pub(crate) fn listing(sandbox: &Sandbox, places: [&str; 3]) -> String {
-    let mut find = Command::new("find");
+    let mut find = environment::command("find");
     tools::run(
         find.current_dir(sandbox.path())
             .args(places)

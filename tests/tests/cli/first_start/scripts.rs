@@ -3,7 +3,6 @@
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::process::Child;
-use std::time::Duration;
 
 use process_tests::node::{kill_and_reap, signal};
 use process_tests::{Client, Cluster, Sandbox, binary, tools, wait};
@@ -11,7 +10,6 @@ use serde_json::json;
 
 use super::sandbox_with_env;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// Tells the test that the script has come this far, and waits for its permission to go on.
 const PAUSE: &str = "echo $$ >\"$SANDBOX/pid\"; mv \"$SANDBOX/pid\" \"$SANDBOX/paused\"
     until [ -e \"$SANDBOX/resume\" ] || [ ! -d \"$SANDBOX\" ]; do sleep 0.02; done";
@@ -34,7 +32,6 @@ fn sandbox_with_scripts(scripts: &[(&str, &str)], variables: &[&str]) -> Sandbox
     sandbox.launcher.extend([
         format!("PATH={root}/bin:/usr/bin:/bin"),
         format!("SANDBOX={root}"),
-        "no_proxy=*".to_string(),
     ]);
     sandbox
         .launcher
@@ -45,7 +42,7 @@ fn sandbox_with_scripts(scripts: &[(&str, &str)], variables: &[&str]) -> Sandbox
 /// Starts the node and waits until a script reaches [`PAUSE`]. Returns the node and the process id of the shell.
 fn start_until_paused(sandbox: &Sandbox) -> (Child, String) {
     let mut node = sandbox.spawn();
-    let shell = wait::until("the script pauses", TIMEOUT, || {
+    let shell = wait::until("the script pauses", || {
         assert_eq!(node.try_wait().unwrap(), None, "{}", sandbox.log());
         fs::read_to_string(sandbox.path().join("paused")).ok()
     });
@@ -154,7 +151,9 @@ fn only_scripts_are_served_until_the_first_start_is_complete() {
     let served_early = targets.map(is_served);
     let has_graphite = std::net::TcpStream::connect(&graphite).is_ok();
     resume(&sandbox);
-    let served_later = wait::within(TIMEOUT, || targets.into_iter().all(is_served).then_some(()));
+    let served_later = wait::within(wait::DEADLINE, || {
+        targets.into_iter().all(is_served).then_some(())
+    });
     kill_and_reap(&mut node);
     assert_eq!((served_early, has_graphite), ([false; 4], false));
     assert!(served_later.is_some(), "{}", sandbox.log());
@@ -210,12 +209,12 @@ fn first_start_ended_by_a_signal_is_repeated() {
         let sandbox = sandbox_with_scripts(&[&UNREPEATABLE[..], &[("3.sh", PAUSE)]].concat(), &[]);
         let (mut node, shell) = start_until_paused(&sandbox);
         signal(&node, name);
-        let status = wait::until("the node exits", TIMEOUT, || node.try_wait().unwrap());
+        let status = wait::until("the node exits", || node.try_wait().unwrap());
         assert!(!status.success());
         if name == "KILL" {
             resume(&sandbox);
         }
-        wait::until("the script has ended", TIMEOUT, || {
+        wait::until("the script has ended", || {
             // The command line of a zombie is empty.
             let command_line = fs::read(format!("/proc/{shell}/cmdline"));
             command_line.unwrap_or_default().is_empty().then_some(())

@@ -1,10 +1,9 @@
 //! Parquet and Arrow files in the command. The crate `file-formats` tests their types, their times and their damage.
 
 use std::fs::File;
-use std::process::Command;
 
 use process_tests::node::find_files;
-use process_tests::{advice, tools};
+use process_tests::{advice, environment, tools};
 use serde_json::json;
 
 use super::{CommandOutput, ImportFixture};
@@ -69,7 +68,7 @@ fn files_of_pyarrow_polars_and_duckdb_keep_every_value_and_type() {
     let directory = fixture.sandbox.path().join("frames");
     std::fs::create_dir(&directory).unwrap();
     tools::run(
-        Command::new(tools::python("duckdb-oldest"))
+        environment::command(tools::python("duckdb-oldest"))
             .args(["-c", WRITERS])
             .current_dir(&directory),
     );

@@ -3,7 +3,6 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::process::{Child, Stdio};
-use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -12,8 +11,6 @@ use process_tests::wait;
 use serde_json::Value;
 
 use super::ImportFixture;
-
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy)]
 enum Writer {
@@ -64,14 +61,14 @@ impl<'a> OpenPipe<'a> {
     }
 
     fn wait_for_values(&self, expected: &[i64]) {
-        wait::until(&format!("the values {expected:?}"), TIMEOUT, || {
+        wait::until(&format!("the values {expected:?}"), || {
             (self.values() == expected).then_some(())
         });
     }
 
     fn wait_for_message(&self, message: &str) {
         let path = self.fixture.sandbox.path().join("stderr");
-        wait::until(message, TIMEOUT, || {
+        wait::until(message, || {
             fs::read_to_string(&path)
                 .unwrap()
                 .contains(message)
@@ -81,7 +78,7 @@ impl<'a> OpenPipe<'a> {
 
     /// Leaves the pipe open.
     fn wait_for_exit(&mut self) -> Option<i32> {
-        wait::until("the exit", TIMEOUT, || self.child.try_wait().unwrap()).code()
+        wait::until("the exit", || self.child.try_wait().unwrap()).code()
     }
 
     fn close(&mut self) -> Option<i32> {
@@ -133,14 +130,13 @@ fn second_signal_ends_a_write_that_waits_for_the_node() {
     let mut pipe = OpenPipe::start(&fixture, Writer::Own, &[]);
     pipe.send("m v=1i 1\n");
     pipe.wait_for_values(&[1]);
-    fixture.node.signal("STOP");
+    let _frozen = fixture.node.freeze();
     pipe.send("m v=2i 2\n");
 
     signal(&pipe.child, "INT");
     pipe.wait_for_message("another signal");
     signal(&pipe.child, "INT");
     assert_eq!(pipe.wait_for_exit(), Some(1));
-    fixture.node.signal("CONT");
 }
 
 #[test]

@@ -1,7 +1,5 @@
 //! The other names, variables and subcommands of InfluxData's program.
 
-use std::time::Duration;
-
 use process_tests::wait;
 
 use super::{run, script, secured, start};
@@ -87,7 +85,7 @@ fn failed_run_of_a_task_is_listed_with_its_log_and_can_be_repeated() {
     let task = run(&sandbox, &node, create);
     let wait_for_failures = |count: usize| {
         let list = format!("influx task run list --task-id {task} --hide-headers | cut -f 3");
-        wait::until("the failed runs", Duration::from_secs(60), || {
+        wait::until("the failed runs", || {
             (run(&sandbox, &node, &list) == vec!["failed"; count].join("\n")).then_some(())
         });
     };

@@ -1,14 +1,11 @@
 //! A machine on which Debian's InfluxDB runs with a password and TLS, and on which our package is installed.
 
 use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 
 use process_tests::machines::debian_root;
-use process_tests::{MachineGroup, binary, tests_path, tools, wait};
+use process_tests::{MachineGroup, binary, environment, tests_path, tools, wait};
 use tempfile::TempDir;
 
-const TIMEOUT: Duration = Duration::from_secs(120);
 const OLD_POINTS: u64 = 2000;
 
 /// Copies the files of Debian's packages from this machine, and ours as `scripts/package` lays them out.
@@ -96,7 +93,7 @@ impl Machine {
         tools::find_program("influxd", "influxdb");
         let root = debian_root();
         tools::run(
-            Command::new("sh")
+            environment::command("sh")
                 .args(["-ec", COPY_FILES, "sh"])
                 .arg(root.path())
                 .arg(binary::hyperbytedb())
@@ -104,7 +101,7 @@ impl Machine {
         );
         for (directory, name) in directories {
             tools::run(
-                Command::new("cp")
+                environment::command("cp")
                     .arg("-r")
                     .arg(directory)
                     .arg(root.path().join(name)),
@@ -151,7 +148,7 @@ impl Machine {
     fn wait_for_new_point(&self) {
         // The first may have been accepted before this call.
         let awaited = self.accepted_points() + 2;
-        wait::until("a server accepts the writer's points", TIMEOUT, || {
+        wait::until("a server accepts the writer's points", || {
             (self.accepted_points() >= awaited).then_some(())
         });
     }
@@ -163,7 +160,7 @@ impl Machine {
             Server::Node => "inactive\nactive\n",
         };
 
-        wait::until("only the expected server runs", TIMEOUT, || {
+        wait::until("only the expected server runs", || {
             let states = self.run(
                 "curl --silent --fail https://localhost:8086/ping && systemctl is-active influxdb hyperbytedb || true",
             );

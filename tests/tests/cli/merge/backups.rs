@@ -1,12 +1,11 @@
 //! Merges from backups.
 
 use std::fs;
-use std::process::Command;
 use std::time::UNIX_EPOCH;
 
 use process_tests::manual::{assert_output_matches, page_blocks};
 use process_tests::node::find_files;
-use process_tests::{S3Service, Sandbox, binary};
+use process_tests::{S3Service, Sandbox, binary, environment};
 
 use super::{DAY, HOUR, Home, NEW_YEAR, corrupt, file_of, hourly};
 
@@ -275,7 +274,7 @@ fn follow_manual(home: &Home, folder: &str, tag: &str) -> Vec<i32> {
             "exec 2>&1; hyperbytedb() {{ \"$0\" \"$@\"; }}\n{}",
             block.text
         );
-        let output = Command::new("sh")
+        let output = environment::command("sh")
             .args(["-ec", &script])
             .arg(binary::hyperbytedb())
             .current_dir(home.sandbox.path())

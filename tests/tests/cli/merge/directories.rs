@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use process_tests::node::find_files;
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, environment, tools};
 
 use super::{Home, corrupt, file_of, hourly, run};
 
@@ -56,7 +55,11 @@ impl Card {
     }
 
     fn change_mode(&self, mode: &str) {
-        tools::run(Command::new("chmod").args(["-R", mode]).arg(self.path("")));
+        tools::run(
+            environment::command("chmod")
+                .args(["-R", mode])
+                .arg(self.path("")),
+        );
     }
 }
 

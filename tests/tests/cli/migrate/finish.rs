@@ -2,17 +2,12 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
-use std::time::Duration;
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::http_faults::HttpFaultProxy;
-use process_tests::{Client, Cluster, InfluxDb, Sandbox, binary, tools, wait};
+use process_tests::{Client, Cluster, InfluxDb, Sandbox, binary, environment, tools, wait};
 use serde_json::{Value, json};
 
 use super::{CommandOutput, START_NS, TargetNode, path_str};
-
-pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An InfluxDB with two databases of one point each, a continuous query and a user.
 pub(super) fn small_influxdb() -> InfluxDb {
@@ -42,7 +37,7 @@ pub(super) fn point_count(client: &Client, database: &str) -> usize {
 /// Makes a directory look as if InfluxDB had been idle for a minute.
 pub(super) fn backdate(directory: &Path) {
     let touch = ["-exec", "touch", "-d", "1 minute ago", "{}", "+"];
-    tools::run(Command::new("find").arg(directory).args(touch));
+    tools::run(environment::command("find").arg(directory).args(touch));
 }
 
 #[test]
@@ -231,11 +226,7 @@ fn migration_that_an_earlier_version_left_open_can_be_finished() {
 #[test]
 fn copy_of_the_directory_is_refused_after_a_run_from_newer_data() {
     let influxdb = small_influxdb();
-    let copy = tempfile::tempdir().unwrap();
-    for tree in ["meta", "data", "wal"] {
-        let source = influxdb.directory().join(tree);
-        tools::run(Command::new("cp").arg("-a").arg(source).arg(copy.path()));
-    }
+    let copy = influxdb.copy_files();
     backdate(copy.path());
     influxdb
         .client()
@@ -275,7 +266,7 @@ fn run_copies_again_what_the_node_has_lost_or_cannot_read() {
         .node
         .client()
         .run("ALTER RETENTION POLICY autogen ON d DURATION 1w");
-    wait::until("the points expire", TIMEOUT, || {
+    wait::until("the points expire", || {
         target
             .sandbox
             .data_files(".parquet")
@@ -301,7 +292,7 @@ fn run_copies_again_what_the_node_has_lost_or_cannot_read() {
         .migrate("run", source)
         .assert(1, "--save-removed=none");
     // A run fails until the node has removed the file that it replaced.
-    wait::until("a run succeeds", TIMEOUT, || {
+    wait::until("a run succeeds", || {
         let output = target.migrate_with("run", source, &["--save-removed=none"]);
         (output.status == Some(0)).then_some(())
     });
@@ -322,7 +313,7 @@ fn cluster_node_that_missed_a_run_keeps_answering_with_the_earlier_points() {
     influxdb
         .client()
         .write("d", &numbered_points(POINTS.cast_signed()));
-    let mut cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3).with_elections().start_all();
     let run = |cluster: &Cluster, source: &Path| {
         let url = cluster.client(0).url();
         let mut command = cluster.nodes[0]
@@ -339,7 +330,7 @@ fn cluster_node_that_missed_a_run_keeps_answering_with_the_earlier_points() {
         .write("d", &format!("m v=-1 {START_NS}\nm v=1 {}", START_NS + 1));
     run(&cluster, influxdb.stop().path());
     cluster.nodes[2].start();
-    wait::until("the node catches up", RECOVERY_TIMEOUT, || {
+    wait::until("the node catches up", || {
         let reply = cluster.client(2).try_query("d", COUNT).ok()?;
         if reply.status != 200 || reply.text().contains("error") {
             return None;
@@ -356,7 +347,6 @@ fn finish_through_a_follower_of_a_healthy_cluster_doubts_no_node() {
     let mut cluster = Cluster::new(3);
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("cluster", "heartbeat_miss_threshold", "60");
-    cluster.avoid_elections();
     let cluster = cluster.start_all();
     let follower = &cluster.nodes[(cluster.leader() + 1) % 3];
     let arguments = [

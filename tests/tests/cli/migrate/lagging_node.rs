@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use process_tests::fault_proxy::{FaultProxy, LinkFaults};
-use process_tests::{Cluster, tools, wait};
+use process_tests::{Cluster, wait};
 
 use super::finish::{backdate, point_count, small_influxdb};
 use super::{CommandOutput, START_NS, path_str};
@@ -26,7 +26,7 @@ struct LaggingCluster {
 
 impl LaggingCluster {
     fn start() -> Self {
-        let mut cluster = Cluster::new(3);
+        let mut cluster = Cluster::new(3).with_elections();
         cluster.set("cluster", "heartbeat_interval_secs", "1");
         cluster.set("cluster", "heartbeat_miss_threshold", "60");
         cluster.set("cluster", "anti_entropy_enabled", "false");
@@ -81,16 +81,7 @@ impl LaggingCluster {
 /// Returns an idle copy of an InfluxDB's directory, and the directory itself, which has one more point.
 fn outdated_and_current_directory() -> (tempfile::TempDir, tempfile::TempDir) {
     let influxdb = small_influxdb();
-    let outdated = tempfile::tempdir().unwrap();
-    for tree in ["meta", "data", "wal"] {
-        let source = influxdb.directory().join(tree);
-        tools::run(
-            Command::new("cp")
-                .arg("-a")
-                .arg(source)
-                .arg(outdated.path()),
-        );
-    }
+    let outdated = influxdb.copy_files();
     backdate(outdated.path());
 
     let line = format!("m v=2 {}", START_NS + 1);

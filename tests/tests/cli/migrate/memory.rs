@@ -45,7 +45,7 @@ fn worker_that_copies_many_short_series_takes_at_most_64_mb_measured() {
         .spawn()
         .unwrap();
     let mut peak_mb = 0;
-    wait::until("the run ends", Duration::from_secs(600), || {
+    wait::until_within("the run ends", Duration::from_secs(600), || {
         let Some(current_mb) = anonymous_mb(run.id()) else {
             return Some(());
         };

@@ -2,7 +2,7 @@
 
 use process_tests::{InfluxDb, tools, wait};
 
-use super::finish::{TIMEOUT, point_count, small_influxdb};
+use super::finish::{point_count, small_influxdb};
 use super::{CommandOutput, START_NS, TargetNode, path_str};
 
 const REFUSED: &str = "none of the earlier shards of [\"d\"]";
@@ -156,7 +156,7 @@ fn owner_who_lets_all_shards_expire_with_a_shorter_duration_finishes_with_the_ad
     run(&influxdb, &target, &[]).assert(0, "equal");
 
     old.run("ALTER RETENTION POLICY autogen ON d DURATION 1w");
-    wait::until("the shard has expired", TIMEOUT, || {
+    wait::until("the shard has expired", || {
         let shards = old.query("", "SHOW SHARD GROUPS").to_string();
         (!shards.contains("\"d\"")).then_some(())
     });

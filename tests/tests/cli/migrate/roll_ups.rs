@@ -1,6 +1,6 @@
 //! What a migration does to continuous queries and their results.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use process_tests::clock::FakeClock;
 use process_tests::{InfluxDb, Sandbox, wait};
@@ -10,7 +10,6 @@ use super::{TargetNode, path_str};
 
 const SECOND_NS: i64 = 1_000_000_000;
 const MINUTE_NS: i64 = 60 * SECOND_NS;
-const TIMEOUT: Duration = Duration::from_secs(30);
 
 fn now_ns() -> i64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
@@ -43,7 +42,7 @@ fn results(target: &TargetNode) -> Value {
 /// Returns the start of the next second, once that has begun.
 fn next_second_ns() -> i64 {
     let next_ns = (now_ns() / SECOND_NS + 1) * SECOND_NS;
-    wait::until("the next second", TIMEOUT, || {
+    wait::until("the next second", || {
         (now_ns() >= next_ns).then_some(next_ns)
     })
 }

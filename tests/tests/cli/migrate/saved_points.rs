@@ -176,7 +176,6 @@ fn policy_is_not_shortened_while_only_a_silent_member_has_some_of_its_points() {
     let influxdb = small_influxdb();
     let mut cluster = Cluster::new(3);
     cluster.set("cluster", "heartbeat_interval_secs", "1");
-    cluster.avoid_elections();
     let mut cluster = cluster.start_all();
     let leader = cluster.leader();
     let silent = (leader + 1) % 3;

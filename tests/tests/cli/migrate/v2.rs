@@ -6,10 +6,9 @@ mod dashboards;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use process_tests::client::url_encode;
-use process_tests::{InfluxDb, Sandbox, tools};
+use process_tests::{InfluxDb, Sandbox, environment, tools};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use test_support::bolt::{Tables, encode, influxdb_tables};
@@ -221,7 +220,7 @@ impl V2Files {
             let shard = fs::read_dir(data.join(&policy)).unwrap().next().unwrap();
             let shard = shard.unwrap().file_name().into_string().unwrap();
             let archive = name(&format!("{shard}.tar.gz"));
-            let mut tar = Command::new("tar");
+            let mut tar = environment::command("tar");
             tar.arg("-czf").arg(directory.join(&archive));
             tools::run(tar.args(["--files-from", "/dev/null"]));
 

@@ -3,7 +3,6 @@
 use std::process::Command;
 
 use process_tests::client::url_encode;
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Client, Reply, wait};
 use serde_json::Value;
 
@@ -27,7 +26,7 @@ impl Session<'_> {
     fn post(&self, target: &str, body: &str) -> Reply {
         let Login { user, password } = self.login;
         let target = format!("{target}&u={user}&p={password}");
-        wait::until(&target, RECOVERY_TIMEOUT, || {
+        wait::until(&target, || {
             let reply = self.client.send("POST", &target, &[], body);
             let reply = reply.unwrap_or_else(|error| panic!("{target}: {error}"));
             (reply.status != 503).then_some(reply)

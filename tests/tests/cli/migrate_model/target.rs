@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::process::Command;
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, wait};
 
 use crate::migrate_model::session::{CommandOutcome, Login, Session};
@@ -23,7 +22,7 @@ pub struct MigrationTarget {
 
 impl MigrationTarget {
     pub fn start(nodes: usize, has_auth: bool) -> Self {
-        let mut cluster = Cluster::new(nodes);
+        let mut cluster = Cluster::new(nodes).with_elections();
         cluster.set("cluster", "enabled", &(nodes > 1).to_string());
         cluster.set("cluster", "secret", "\"shared-by-all-nodes\"");
         cluster.set("auth", "enabled", &has_auth.to_string());
@@ -68,7 +67,7 @@ impl MigrationTarget {
     /// The schema, as soon as all running nodes agree on it.
     pub fn schema(&self) -> Schema {
         let mut schemas = Vec::new();
-        let agreed = wait::within(RECOVERY_TIMEOUT, || {
+        let agreed = wait::within(wait::DEADLINE, || {
             let nodes = self.running().into_iter();
             schemas = (nodes.map(|node| Schema::try_read(self.session(node)))).collect();
             let first = schemas[0].clone().ok()?;
@@ -110,7 +109,7 @@ impl MigrationTarget {
         let noop_statement = format!("GRANT ALL PRIVILEGES TO {}", ADMIN.user);
         for node in self.running() {
             let session = self.session(node);
-            wait::until(&noop_statement, RECOVERY_TIMEOUT, || {
+            wait::until(&noop_statement, || {
                 session.try_query("", &noop_statement).ok()
             });
             // The session retries while the status is 503. The result is ignored, since the database may not exist yet.

@@ -4,7 +4,7 @@ use std::fs;
 
 use process_tests::wait;
 
-use super::{Home, TIMEOUT, corrupt, files_of};
+use super::{Home, corrupt, files_of};
 
 /// A node whose older backup has a spike and an old name, which were corrected before the newer one.
 fn home_with_an_outdated_backup() -> Home {
@@ -79,7 +79,7 @@ fn home_after_a_partial_compaction() -> Home {
     home.sandbox.set("compaction", "interval_secs", "1");
     home.sandbox.set("compaction", "min_files_to_compact", "2");
     let mut home = home.restart();
-    wait::until("the small files are compacted", TIMEOUT, || {
+    wait::until("the small files are compacted", || {
         let files = files_of(&home.sandbox.data_dir(), "m");
         (files.len() == 2 && !small_file.exists()).then_some(())
     });

@@ -7,9 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
 use process_tests::random::{self, SeededRng};
-use process_tests::wait;
 
-use super::{Home, TIMEOUT, corrupt, files_of};
+use super::{Home, corrupt, files_of};
 
 const ROUNDS: usize = 60;
 const MEASUREMENTS: [&str; 2] = ["m", "n"];
@@ -254,9 +253,7 @@ fn compact(home: &Home) {
 
     // A start that finds damage would keep the replaced files as orphans.
     let has_one_file = |name: &&str| files_of(&home.sandbox.data_dir(), name).len() == 1;
-    wait::until("the replaced files are gone", TIMEOUT, || {
-        MEASUREMENTS.iter().all(has_one_file).then_some(())
-    });
+    assert!(MEASUREMENTS.iter().all(has_one_file));
 }
 
 #[test]

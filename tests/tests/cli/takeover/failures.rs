@@ -6,11 +6,11 @@ use std::os::unix::fs::PermissionsExt;
 use process_tests::disk::SmallDisk;
 use process_tests::node::{find_files, kill_and_reap};
 use process_tests::random::{self, SeededRng};
-use process_tests::{Client, InfluxDb, Sandbox, privileges, setting, tools, wait};
+use process_tests::{Client, InfluxDb, Sandbox, environment, privileges, setting, tools, wait};
 use serde_json::json;
 
 use super::{
-    TIMEOUT, WaitingTakeover, failure, files_with, on_volume, staging, start_influxdb_again, values,
+    WaitingTakeover, failure, files_with, on_volume, staging, start_influxdb_again, values,
 };
 use crate::first_start::influxdb_files::{USUAL_PLACES, listing, run_quoted_command};
 
@@ -68,7 +68,7 @@ fn takeover_that_is_killed_at_random_moments_serves_all_values_or_none() {
         let earlier_log = sandbox.log().len();
         let wanted_bytes = copied_bytes(&sandbox) + rng.below_u64(200_000);
         let mut process = sandbox.spawn();
-        wait::until("the attempt gets far enough", TIMEOUT, || {
+        wait::until("the attempt gets far enough", || {
             let reply = client
                 .try_query("d", totals)
                 .ok()
@@ -159,7 +159,7 @@ fn corrupt_file_is_tried_again_once_its_intact_twin_is_put_back() {
     let influxdb = InfluxDb::start_with(&[("INFLUXDB_DATA_CACHE_SNAPSHOT_MEMORY_SIZE", "1")]);
     influxdb.client().run("CREATE DATABASE d");
     influxdb.client().write("d", "m v=1 1");
-    wait::until("InfluxDB has written a file", TIMEOUT, || {
+    wait::until("InfluxDB has written a file", || {
         find_files(influxdb.directory(), ".tsm").pop()
     });
     let files = influxdb.stop();
@@ -273,7 +273,7 @@ fn full_disk_stops_the_takeover_before_the_copy_and_only_until_there_is_space_as
     fs::rename(&volume, &originals).unwrap();
     let disk = SmallDisk::mount(&volume, 200);
     tools::run(
-        std::process::Command::new("cp")
+        environment::command("cp")
             .arg("-aT")
             .arg(originals)
             .arg(&volume),

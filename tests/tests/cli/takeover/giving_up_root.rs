@@ -3,11 +3,10 @@
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::Path;
-use std::process::Command;
 
 use process_tests::https::SelfSignedCert;
 use process_tests::node::find_files;
-use process_tests::{Node, Sandbox, binary, privileges, tools};
+use process_tests::{Node, Sandbox, binary, environment, privileges, tools};
 use serde_json::json;
 
 use super::{files_with, in_image, values};
@@ -199,7 +198,7 @@ fn node_that_root_has_started_in_the_default_image_stays_root_in_both_images_as_
     node.stop();
 
     // That is what the warning advises.
-    let mut chown = Command::new("chown");
+    let mut chown = environment::command("chown");
     tools::run(
         chown
             .args(["-R", "1500:1500", "files", "wal", "meta"])

@@ -6,7 +6,7 @@ use process_tests::random::{self, SeededRng};
 use process_tests::{Client, InfluxDb, wait};
 use serde_json::Value;
 
-use super::{TIMEOUT, notice, on_volume};
+use super::{notice, on_volume};
 
 const HOUR_NS: i64 = 3_600_000_000_000;
 const DATABASES: [&str; 2] = ["a", "b"];
@@ -74,7 +74,7 @@ impl History<'_> {
     fn pause(&mut self, database: &str, policy: &str) {
         self.write(database, policy, 0);
         let idle_hour = format_hour(self.now_ns + 2 * HOUR_NS);
-        wait::until("InfluxDB has precreated a shard", TIMEOUT, || {
+        wait::until("InfluxDB has precreated a shard", || {
             self.group_ends(database, policy)
                 .into_iter()
                 .find(|end| *end >= idle_hour)
@@ -90,7 +90,7 @@ impl History<'_> {
         self.influxdb.run(&alter("5d"));
 
         let limit = format_hour(self.now_ns - 150 * HOUR_NS);
-        wait::until("InfluxDB has dropped the shard", TIMEOUT, || {
+        wait::until("InfluxDB has dropped the shard", || {
             let ends = self.group_ends(database, "short");
             ends.iter().all(|end| *end > limit).then_some(())
         });

@@ -7,7 +7,7 @@ use process_tests::node::find_files;
 use process_tests::{InfluxDb, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
-use super::{TIMEOUT, failure, files_with, notice, on_volume, start_influxdb_again, values};
+use super::{failure, files_with, notice, on_volume, start_influxdb_again, values};
 use crate::first_start::influxdb_files::{USUAL_PLACES, quoted_lines, run_quoted_command};
 
 /// A container that has taken over the value 1 and received 2, after which InfluxDB has received 3.
@@ -151,7 +151,7 @@ fn file_that_influxdb_has_set_aside_stays_behind_until_it_is_renamed_as_advised(
     let influxdb = InfluxDb::start_with(&[("INFLUXDB_DATA_CACHE_SNAPSHOT_MEMORY_SIZE", "1")]);
     influxdb.client().run("CREATE DATABASE d");
     influxdb.client().write("d", "m v=1 1");
-    wait::until("InfluxDB has moved the point to a file", TIMEOUT, || {
+    wait::until("InfluxDB has moved the point to a file", || {
         let segments = find_files(&influxdb.directory().join("wal/d"), ".wal");
         let is_wal_empty = segments
             .iter()

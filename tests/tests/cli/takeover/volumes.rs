@@ -2,10 +2,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use process_tests::compose::image;
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, environment, tools};
 use serde_json::json;
 use tempfile::TempDir;
 
@@ -83,7 +82,12 @@ impl Host {
 }
 
 fn fill(volume: PathBuf, files: &Path) -> PathBuf {
-    tools::run(Command::new("cp").arg("-aT").arg(files).arg(&volume));
+    tools::run(
+        environment::command("cp")
+            .arg("-aT")
+            .arg(files)
+            .arg(&volume),
+    );
     volume
 }
 

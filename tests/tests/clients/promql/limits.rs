@@ -4,7 +4,7 @@ use std::thread;
 
 use process_tests::{Sandbox, setting, wait};
 
-use super::{Api, TIMEOUT, assert_error, data, lines, start};
+use super::{Api, assert_error, data, lines, start};
 
 /// Sorts 20,000 values at each of 200,000 steps, in little memory.
 const SLOW: &str =
@@ -17,9 +17,9 @@ fn small_machine() -> Sandbox {
 #[test]
 fn slow_query_ends_with_the_shorter_of_its_own_and_the_nodes_timeout() {
     for (configured, asked) in [("0", "50ms"), ("3600", "0.05"), ("1", "1h")] {
-        let sandbox = Sandbox::new().with("server", "query_timeout_secs", configured);
-        let node = sandbox.start();
-        wait::eventually(TIMEOUT, || node.client().run("CREATE DATABASE db"));
+        let mut sandbox = Sandbox::new();
+        let (node, _) = start(&sandbox);
+        let node = sandbox.restart_with(node, "server", "query_timeout_secs", configured);
         let api = Api::new(node.client(), "/prometheus/db");
 
         let reply = api.post("query", &[("query", SLOW), ("timeout", asked)]);
@@ -40,16 +40,14 @@ fn running_query_is_listed_and_fails_when_it_is_killed() {
 
     let reply = thread::scope(|scope| {
         let request = scope.spawn(|| api.query(SLOW, "1"));
-        let row = wait::until("the query is listed", TIMEOUT, listed);
+        let row = wait::until("the query is listed", listed);
         assert_eq!(row[2], "db");
         node.client().run(&format!("KILL QUERY {}", row[0]));
         request.join().unwrap()
     });
 
     assert_error(&reply, 503, "unavailable", "query interrupted");
-    wait::until("the query is gone", TIMEOUT, || {
-        listed().is_none().then_some(())
-    });
+    wait::until("the query is gone", || listed().is_none().then_some(()));
 }
 
 #[test]
@@ -136,8 +134,11 @@ fn very_many_series_are_aggregated_on_a_small_machine_but_not_returned_at_every_
                 )
             })
             .collect();
-        // The node refuses writes while its memtables are full.
-        wait::eventually(TIMEOUT, || node.client().write("db", &batch));
+        wait::until_true("the memtables have room", || {
+            let reply = node.client().try_write("db", &batch).unwrap();
+            assert!(matches!(reply.status, 204 | 503), "{}", reply.text());
+            reply.status == 204
+        });
     }
 
     let sums = api.query("sum by (half) (m)", "1");
@@ -221,6 +222,7 @@ fn short_expression_with_huge_patterns_or_labels_is_refused_before_it_takes_the_
     let sandbox = small_machine();
     let (node, api) = start(&sandbox);
     node.client().write("db", "m,h=a value=1 1");
+    let before_mib = node.peak_mib();
 
     for (matcher, count, part) in [
         (r"h!~`\pL{100}`,", 100, "the patterns are too large"),
@@ -241,6 +243,9 @@ fn short_expression_with_huge_patterns_or_labels_is_refused_before_it_takes_the_
         let reply = api.query(&format!("{}m{}", open.repeat(4), close.repeat(4)), "1");
         assert_error(&reply, 422, "execution", "select fewer series");
     }
+
+    let growth_mib = node.peak_mib() - before_mib;
+    assert!(growth_mib < 128, "{growth_mib} MiB of the node's 256");
 }
 
 #[test]

@@ -3,13 +3,12 @@
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::process::Command;
 use std::time::SystemTime;
 
-use process_tests::{Sandbox, tools, wait};
+use process_tests::{Sandbox, environment, tools, wait};
 use serde_json::{Value, json};
 
-use super::{Series, TIMEOUT, lines, start};
+use super::{Series, lines, start};
 
 const RULES: &str = "
 groups:
@@ -37,13 +36,8 @@ fn promtool_gets_instants_ranges_series_and_label_values() {
     ]);
     let promtool = |arguments: &str| {
         let arguments = arguments.replace("URL", &api.url());
-        let mut command = Command::new(tools::find_program("promtool", "prometheus"));
-        tools::run(
-            command
-                .arg("query")
-                .args(arguments.split(' '))
-                .env("no_proxy", "*"),
-        )
+        let mut command = environment::command(tools::find_program("promtool", "prometheus"));
+        tools::run(command.arg("query").args(arguments.split(' ')))
     };
 
     for (arguments, expected) in [
@@ -64,7 +58,7 @@ fn promtool_gets_instants_ranges_series_and_label_values() {
 
 /// Answers one request as Alertmanager does, and returns its alerts.
 fn receive_alerts(mut stream: TcpStream) -> Value {
-    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
+    stream.set_read_timeout(Some(wait::DEADLINE)).unwrap();
     let mut reader = BufReader::new(&stream);
     let head: Vec<String> = (&mut reader)
         .lines()
@@ -99,7 +93,7 @@ fn vmalert_writes_a_recording_rule_back_and_sends_an_alert() {
     fs::write(&rules, RULES).unwrap();
 
     let _vmalert = tools::start(
-        Command::new(tools::find_program("vmalert", "victoria-metrics"))
+        environment::command(tools::find_program("vmalert", "victoria-metrics"))
             .arg(format!("-rule={}", rules.display()))
             .arg(format!("-datasource.url={}", api.url()))
             .arg(format!("-remoteWrite.url={}", api.url()))
@@ -108,17 +102,16 @@ fn vmalert_writes_a_recording_rule_back_and_sends_an_alert() {
                 "-notifier.url=http://{}",
                 receiver.local_addr().unwrap()
             ))
-            .arg(format!("-httpListenAddr={}", tools::free_address()))
-            .env("no_proxy", "*"),
+            .arg(format!("-httpListenAddr={}", tools::free_address())),
         &sandbox.path().join("vmalert.log"),
     );
 
-    let (stream, _) = wait::until("an alert", TIMEOUT, || receiver.accept().ok());
+    let (stream, _) = wait::until("an alert", || receiver.accept().ok());
     let alerts = receive_alerts(stream);
     assert_eq!(alerts.as_array().unwrap().len(), 1, "{alerts}");
     assert_eq!(alerts[0]["labels"]["alertname"], "Overloaded");
     assert_eq!(alerts[0]["annotations"], json!({"summary": "b has 3"}));
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         let now = |expression| lines(&api.get("query", &[("query", expression)]));
         assert_eq!(now("job:load:sum"), ["job:load:sum{job=web} 4"]);
         assert_eq!(

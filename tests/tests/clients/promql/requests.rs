@@ -3,7 +3,7 @@
 use process_tests::{Sandbox, wait};
 use serde_json::json;
 
-use super::{Api, READS, TIMEOUT, assert_error, data, form, lines, start};
+use super::{Api, READS, assert_error, data, form, lines, start};
 
 const THREE_SERIES: &str = "m,id=a value=1 1\nm,id=b value=2 1\nm,id=c,room.name=hall value=3 1";
 
@@ -265,7 +265,7 @@ fn statement_summary_groups_expressions_that_differ_only_in_their_literals() {
     assert_eq!(lines(&api.query("m{id='a'} > 0", "1")).len(), 1);
     assert_eq!(lines(&api.query("m{id=\"b\"}  > 1.5 # why", "1")).len(), 1);
 
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         let summary = node.client().get("/api/v1/statements?sort_by=count").json();
         let entry = &summary["statements"][0];
         let members = [

@@ -3,7 +3,7 @@
 use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use process_tests::cluster::{ClusterNode, wipe};
 use process_tests::disk::SmallDisk;
@@ -16,14 +16,13 @@ use process_tests::{Cluster, S3Service, Sandbox, tools, wait};
 use super::{wait_for_mirror, write_and_mirror};
 use crate::{assert_mentions, start_with_points};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 /// Its name is percent-encoded in the keys of its objects.
 const UNDELIVERED: &str = "°C,room=a v=1 1\n°C,room=b v=2 2";
 const READ_UNDELIVERED: &str = "SELECT * FROM \"°C\"";
 
 /// Three members, of which only the last has a mirror.
 fn cluster_with_one_mirror(service: &S3Service) -> Cluster {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("compaction", "enabled", "false");
     MirrorObjects::configure(service, &mut cluster.nodes[2].sandbox);
@@ -44,7 +43,7 @@ fn wait_for_delivery(service: &S3Service, cluster: &Cluster) {
     wait_for_mirror(service, cluster, 2);
 
     let bucket = MirrorObjects::new(service, 3);
-    wait::until("a beat confirms the delivery", TIMEOUT, || {
+    wait::until("a beat confirms the delivery", || {
         (bucket.beat()["complete_until_ns"].as_u64()? > now_ns).then_some(())
     });
 }
@@ -60,7 +59,7 @@ fn lose_disk_with_undelivered_points(node: &mut ClusterNode) {
 
 /// Waits for the warning of saved files, and returns the prefix that it names.
 fn wait_for_saved_files(node: &ClusterNode) -> String {
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         assert_eq!(node.client().get("/health").status, 200);
         let message = health(node);
         let (_, rest) = message.split_once("saved in s3://files/").expect(&message);
@@ -251,7 +250,7 @@ fn mirror_of_a_member_in_its_initial_sync_is_recovered_only_with_consent_until_t
     node.sandbox
         .set("storage", "disk_min_free_mb", "1000000000");
     node.start();
-    wait::until("the manifest is marked", TIMEOUT, || {
+    wait::until("the manifest is marked", || {
         (bucket.manifest()["is_in_initial_sync"] == true).then_some(())
     });
     node.database.take().unwrap().stop();
@@ -272,7 +271,7 @@ fn mirror_of_a_member_in_its_initial_sync_is_recovered_only_with_consent_until_t
 
     node.sandbox.unset("storage", "disk_min_free_mb");
     node.start_database();
-    wait::until("the mark is gone", TIMEOUT, || {
+    wait::until("the mark is gone", || {
         let manifest = bucket.manifest();
         (manifest.is_object() && manifest["is_in_initial_sync"].is_null()).then_some(())
     });

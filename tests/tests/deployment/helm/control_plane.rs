@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND};
 use process_tests::tools::{self, ChildGuard};
-use process_tests::wait;
+use process_tests::{environment, wait};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -32,8 +32,6 @@ pub fn program(name: &str) -> PathBuf {
 /// Keeps Helm and kubectl away from the user's own configuration, and so from the user's clusters.
 pub fn isolate(command: &mut Command, home: &Path) {
     command
-        .env_clear()
-        .env("PATH", std::env::var_os("PATH").unwrap())
         .env("HOME", home)
         .env("KUBECONFIG", home.join("kubeconfig"))
         .current_dir(home);
@@ -73,7 +71,7 @@ impl ControlPlane {
                  --service-account-key-file=server.key --service-account-signing-key-file=server.key"
             ),
         );
-        wait::until("the API server", TIMEOUT, || plane.get(NAMESPACE));
+        wait::until_within("the API server", TIMEOUT, || plane.get(NAMESPACE));
         plane.spawn(
             "kube-controller-manager",
             &format!(
@@ -84,7 +82,7 @@ impl ControlPlane {
         plane.apply(&json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "local"}}));
         plane.define_service_monitors();
         let account = format!("{NAMESPACE}/serviceaccounts/default");
-        wait::until("the controllers", TIMEOUT, || plane.get(&account));
+        wait::until_within("the controllers", TIMEOUT, || plane.get(&account));
         plane
     }
 
@@ -131,7 +129,7 @@ impl ControlPlane {
             })),
         }
         let path = "/apis/monitoring.coreos.com/v1/servicemonitors";
-        wait::until(name, TIMEOUT, || self.get(path));
+        wait::until_within(name, TIMEOUT, || self.get(path));
     }
 
     fn spawn(&mut self, name: &str, arguments: &str) {
@@ -146,7 +144,7 @@ impl ControlPlane {
     }
 
     pub fn command(&self, name: &str) -> Command {
-        let mut command = Command::new(program(name));
+        let mut command = environment::command(program(name));
         isolate(&mut command, self.path());
         command
     }

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use process_tests::network::Network;
 use process_tests::node::{kill_and_reap, signal};
-use process_tests::{tools, wait};
+use process_tests::{environment, tools, wait};
 use serde_json::{Value, json};
 
 use super::container::PodSandbox;
@@ -98,8 +98,8 @@ fn probe_succeeds(probe: &Value, address: &str) -> bool {
     }
     let request = &probe["httpGet"];
     let (scheme, path) = (text(&request["scheme"]), text(&request["path"]));
-    let mut curl = Command::new("curl");
-    curl.args(["--silent", "--fail", "--insecure", "--noproxy", "*"])
+    let mut curl = environment::command("curl");
+    curl.args(["--silent", "--fail", "--insecure"])
         .args(["--max-time", &probe["timeoutSeconds"].to_string()])
         .arg(format!("{scheme}://{address}:{}{path}", request["port"]));
     curl.output().unwrap().status.success()
@@ -147,7 +147,7 @@ impl Kubelet<'_> {
     }
 
     fn report(&self, path: &str, address: &str, phase: &str, is_ready: bool) {
-        let now = tools::run(Command::new("date").args(["--utc", "+%FT%TZ"]));
+        let now = tools::run(environment::command("date").args(["--utc", "+%FT%TZ"]));
         let status = json!({"status": {
             "phase": phase, "podIP": address, "podIPs": [{"ip": address}],
             "conditions": [{
@@ -181,7 +181,7 @@ impl Kubelet<'_> {
             .collect();
         if pod["spec"]["restartPolicy"] == "Never" {
             let job = &mut containers[0].process;
-            let status = wait::until(name, TIMEOUT, || job.try_wait().unwrap());
+            let status = wait::until_within(name, TIMEOUT, || job.try_wait().unwrap());
             assert!(status.success(), "{name}: {status}");
             self.report(&path, &address, "Succeeded", false);
         } else if self.supervise(pod, &path, &address, &mut containers) {
@@ -208,7 +208,7 @@ impl Kubelet<'_> {
         let log = sandbox.directory.join(text(&spec["name"]));
         let log = File::create(log.with_extension("log")).unwrap();
         let launcher = self.network.launcher(host);
-        let process = Command::new(&launcher[0])
+        let process = environment::command(&launcher[0])
             .args(&launcher[1..])
             .args(&command.enter)
             .args(&command.environment)
@@ -288,7 +288,7 @@ impl RunningContainer<'_> {
         ));
         signal(&self.process, "TERM");
         let grace = seconds(&pod["spec"]["terminationGracePeriodSeconds"]);
-        let status = wait::until("an exit", grace, || self.process.try_wait().unwrap());
+        let status = wait::until_within("an exit", grace, || self.process.try_wait().unwrap());
         assert!(status.success(), "{}: {status}", self.spec["name"]);
     }
 }

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use process_tests::manual::{assert_output_matches, page_blocks};
 use process_tests::tools::{self, ChildGuard};
-use process_tests::wait;
+use process_tests::{environment, wait};
 use serde_json::{Value, json};
 
 use super::control_plane::{NAME, NAMESPACE, TIMEOUT, items, text};
@@ -59,12 +59,12 @@ fn start_s3(kubelet: &Kubelet) -> ChildGuard {
     let root = kubelet.plane.path().join("s3");
     fs::create_dir_all(root.join("files")).unwrap();
     let (launcher, address) = (kubelet.network.launcher(0), kubelet.network.address(0));
-    let mut command = Command::new(&launcher[0]);
+    let mut command = environment::command(&launcher[0]);
     command.args(&launcher[1..]).arg(program).arg(&root);
     command.args(["--host", &address, "--port", "8014"]);
     command.args(["--access-key", "0123", "--secret-key", "[secret]"]);
     let process = tools::start(&mut command, &root.with_extension("log"));
-    wait::until("S3", TIMEOUT, || TcpStream::connect((&*address, 8014)).ok());
+    wait::until_within("S3", TIMEOUT, || TcpStream::connect((&*address, 8014)).ok());
     let keys = json!({"AWS_ACCESS_KEY_ID": "0123", "AWS_SECRET_ACCESS_KEY": "[secret]"});
     kubelet.plane.create_secret("s3", &keys);
     process
@@ -95,7 +95,7 @@ fn on_node(kubelet: &Kubelet, node: u32, arguments: &[&str]) -> Command {
 fn assert_replicated(kubelet: &Kubelet, measurement: &str, value: &str) {
     let statement = format!("SELECT value FROM {measurement}");
     for node in 1..=3 {
-        wait::until(&format!("{measurement} on node {node}"), TIMEOUT, || {
+        wait::until_within(&format!("{measurement} on node {node}"), TIMEOUT, || {
             let output = on_node(kubelet, node, &["query", "--db", "home", &statement]).output();
             let output = String::from_utf8(output.unwrap().stdout).unwrap();
             output.contains(&format!(",{value}\n")).then_some(())
@@ -108,7 +108,7 @@ fn service_endpoint(kubelet: &Kubelet, port_name: &str) -> String {
     let path = format!(
         "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices?labelSelector=kubernetes.io/service-name={NAME}"
     );
-    wait::until("three endpoints", TIMEOUT, || {
+    wait::until_within("three endpoints", TIMEOUT, || {
         let slice = kubelet.plane.get(&path)?["items"].get(0)?.clone();
         let endpoints = items(&slice["endpoints"]);
         let ready: Vec<_> = endpoints
@@ -140,7 +140,7 @@ fn https_status(kubelet: &Kubelet, port_name: &str, target: &str, flags: &[&str]
 fn check_service_ports(kubelet: &Kubelet) {
     let query = "/query?q=SHOW+DATABASES";
     let login = ["--user", &format!("{ADMIN}:{PASSWORD}")];
-    wait::until("the administrator", TIMEOUT, || {
+    wait::until_within("the administrator", TIMEOUT, || {
         (https_status(kubelet, "https", query, &login) == "200").then_some(())
     });
     assert_eq!(https_status(kubelet, "https", query, &[]), "401");
@@ -175,12 +175,12 @@ fn replace_first_node(kubelet: &Kubelet) {
     };
     set_finalizers(json!(["example.test/hold"]));
     plane.kubectl(&format!("delete pvc data-{NAME}-1 --wait=false"));
-    wait::until("an eviction", TIMEOUT, || evict(1));
+    wait::until_within("an eviction", TIMEOUT, || evict(1));
     assert_eq!(evict(2), None);
     plane.kubectl(&format!("wait --for=delete --timeout=5m pod/{NAME}-1"));
     fs::remove_file(plane.path().join("s3/files/first/node-1/owner")).unwrap();
     set_finalizers(json!([]));
-    wait::until("a new pod", TIMEOUT, || {
+    wait::until_within("a new pod", TIMEOUT, || {
         let pod = plane.get(&format!("{NAMESPACE}/pods/{NAME}-1"));
         pod.filter(|pod| pod["status"]["phase"] == "Running")
     });
@@ -256,7 +256,7 @@ fn cluster_with_tls_and_s3_replicates_through_update_eviction_and_restore_as_roo
         plane.release(&values, &["--wait"]);
         assert_replicated(kubelet, "updated", "3.5");
         assert_replicated(kubelet, "datagram", "1.5");
-        wait::until("the restored files in the bucket", TIMEOUT, || {
+        wait::until_within("the restored files in the bucket", TIMEOUT, || {
             plane
                 .path()
                 .join("s3/files/second/node-3")

@@ -1,10 +1,9 @@
 //! Checks what the chart makes of its values, without running pods.
 
 use std::fs;
-use std::process::Command;
 
 use process_tests::compose::yaml_to_json;
-use process_tests::{tools, wait};
+use process_tests::{environment, tools, wait};
 use serde_json::{Value, json};
 
 use super::control_plane::{
@@ -91,7 +90,7 @@ const SPECIAL_TEXTS: [&str; 10] = [
 fn unknown_and_contradictory_values_are_refused() {
     let home = tempfile::tempdir().unwrap();
     for (values, expected) in INVALID_VALUES {
-        let mut helm = Command::new(program("helm"));
+        let mut helm = environment::command(program("helm"));
         isolate(&mut helm, home.path());
         helm.args(["template", "db", "--set", values]).arg(chart());
         let output = helm.output().unwrap();
@@ -109,7 +108,7 @@ fn service_keeps_a_client_on_one_node_unless_that_is_turned_off() {
         ("replicas=1", "sessionAffinity: ClientIP"),
         ("service.sessionAffinity=None", "sessionAffinity: None"),
     ] {
-        let mut helm = Command::new(program("helm"));
+        let mut helm = environment::command(program("helm"));
         isolate(&mut helm, home.path());
         let manifests = tools::run(helm.args(["template", "db", "--set", values]).arg(chart()));
         assert!(manifests.contains(expected), "{values}: {manifests}");
@@ -124,7 +123,7 @@ fn restarted_member_is_ready_only_after_min_ready_seconds() {
     for (replicas, seconds, expected) in [(3, 15, 15), (3, 16, 20), (3, 0, 0), (1, 15, 0)] {
         let values =
             format!("replicas={replicas},cluster.enabled=true,cluster.minReadySeconds={seconds}");
-        let mut helm = Command::new(program("helm"));
+        let mut helm = environment::command(program("helm"));
         isolate(&mut helm, home.path());
         helm.args([
             "template",
@@ -145,7 +144,7 @@ fn node_settings(plane: &ControlPlane) -> Value {
         .unwrap();
     let path = plane.path().join("node.toml");
     fs::write(&path, text(&config_map["data"]["node.toml"])).unwrap();
-    let mut show = Command::new(process_tests::binary::hyperbytedb());
+    let mut show = environment::command(process_tests::binary::hyperbytedb());
     show.args(["config", "show", "--config"]).arg(&path);
     tools::run(show.env("HYPERBYTEDB__CLUSTER__SECRET", "secret"));
     toml::from_str(&fs::read_to_string(path).unwrap()).unwrap()
@@ -153,7 +152,7 @@ fn node_settings(plane: &ControlPlane) -> Value {
 
 /// Waits until the controller has created the pods, which it can only do if they pass the Pod Security check.
 fn admitted_pods(plane: &ControlPlane, count: usize) -> Value {
-    wait::until("the pods", TIMEOUT, || {
+    wait::until_within("the pods", TIMEOUT, || {
         let pods = plane.get(&format!("{NAMESPACE}/pods"))?["items"].take();
         (items(&pods).count() == count).then_some(pods)
     })

@@ -91,9 +91,7 @@ impl IcebergFixture {
         eprintln!("export {options:?}");
         let export = ["export", "--iceberg", "--to", location];
         let arguments = [&export[..], &["--url", self.node.url()], options].concat();
-        let mut command = self.sandbox.command(&arguments);
-        command.env("AWS_EC2_METADATA_DISABLED", "true");
-        command
+        self.sandbox.command(&arguments)
     }
 
     pub fn command(&self, options: &[&str]) -> Command {

@@ -6,7 +6,6 @@
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
-use std::time::Duration;
 use std::{fs, slice, thread};
 
 use process_tests::http_faults::HttpFaultProxy;
@@ -21,7 +20,6 @@ use super::readers::{IcebergReader, TableAddress};
 use crate::copy::{DAY_US, FEBRUARY, JANUARY};
 
 const BUCKET_LOCATION: &str = "s3://files/tables";
-const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The change that the interrupted run exports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -256,7 +254,7 @@ impl InterruptedExports {
             .stderr(Stdio::piped())
             .spawn()
             .expect("it runs");
-        let is_paused = wait::until("the export pauses or ends", TIMEOUT, || {
+        let is_paused = wait::until("the export pauses or ends", || {
             let has_ended = child.try_wait().expect("its state").is_some();
             let is_paused = writes.load(Ordering::SeqCst) >= nth;
             (has_ended || is_paused).then_some(is_paused)

@@ -2,10 +2,10 @@
 //! A request carries everything that it needs, including the keys for the bucket.
 
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{Child, ChildStdout, Stdio};
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use process_tests::{S3Service, tools};
+use process_tests::{S3Service, environment, tools};
 use serde_json::{Value, json};
 
 use crate::engines::Row;
@@ -111,7 +111,7 @@ impl ReaderProcess {
     fn start(reader: IcebergReader) -> Self {
         let python = tools::python("iceberg");
         let library = (reader == IcebergReader::ClickHouse).then(tools::clickhouse_library);
-        let mut child = Command::new(python)
+        let mut child = environment::command(python)
             // -B: writes no bytecode to the source tree.
             .arg("-B")
             .arg(process_tests::tests_path("tests/parquet/iceberg_reader.py"))
@@ -119,7 +119,6 @@ impl ReaderProcess {
             .args(library)
             // ClickHouse only reads local tables below its working directory.
             .current_dir(std::env::temp_dir())
-            .env("AWS_EC2_METADATA_DISABLED", "true")
             .env("AWS_REGION", "us-east-1")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -2,11 +2,10 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use process_tests::tools::{self, ChildGuard};
-use process_tests::{Client, wait};
+use process_tests::{Client, environment, wait};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -47,12 +46,11 @@ impl TrinoCluster {
         let servers = servers.chain(workers).map(|(name, address)| {
             let home = write_config(root, name, &address, &coordinator);
             // The launcher has no shebang line.
-            let mut command = Command::new("sh");
+            let mut command = environment::command("sh");
             command.arg(&launcher).arg("run");
             command.arg("--etc-dir").arg(&home);
             command.arg("--data-dir").arg(home.join("data"));
             command.envs(variables.iter().copied());
-            command.env("AWS_EC2_METADATA_DISABLED", "true");
             tools::start(&mut command, &root.join(format!("{name}.log")))
         });
         let cluster = Self {
@@ -66,7 +64,7 @@ impl TrinoCluster {
 
     fn wait_for_workers(&self) {
         for name in [COORDINATOR].iter().chain(&WORKERS) {
-            wait::until(name, START_TIMEOUT, || {
+            wait::until_within(name, START_TIMEOUT, || {
                 let log = fs::read_to_string(self.directory.path().join(format!("{name}.log")));
                 let log = log.unwrap_or_default();
                 assert!(!log.contains("\tERROR\tmain\t"), "{name}: {log}");
@@ -75,7 +73,7 @@ impl TrinoCluster {
         }
         let workers =
             "SELECT 1 FROM system.runtime.nodes WHERE state = 'active' AND NOT coordinator";
-        wait::until("the workers have joined", START_TIMEOUT, || {
+        wait::until_within("the workers have joined", START_TIMEOUT, || {
             (self.try_query(workers).ok()?.rows.len() == WORKERS.len()).then_some(())
         });
     }

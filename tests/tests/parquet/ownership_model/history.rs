@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::time::Duration;
 
 use process_tests::bucket_snapshot::BucketSnapshot;
 use process_tests::mirror::refusal;
@@ -11,7 +10,6 @@ use process_tests::{DiskSnapshot, Node, Sandbox, tools, wait};
 
 use super::copies::{Copies, CopyKind, Points};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const DAY_NS: u64 = 86_400_000_000_000;
 const DAYS: u64 = 5;
 
@@ -137,19 +135,23 @@ impl History {
             Step::Kill => self.restart(|_| {}),
             Step::PowerLoss => self.lose_power(),
             Step::Snapshot => {
-                self.machine.node().freeze();
-                self.snapshot = Some(DiskSnapshot::take(&self.machine.sandbox));
-                self.machine.node().signal("CONT");
+                let snapshot = self
+                    .machine
+                    .node()
+                    .frozen(|| DiskSnapshot::take(&self.machine.sandbox));
+                self.snapshot = Some(snapshot);
             }
             Step::Reset => {
                 self.reset();
                 self.expect_loss_of_deleted_objects()?;
             }
             Step::BucketSnapshot => {
-                self.machine.node().freeze();
                 let model = self.models[&CopyKind::Mirror].clone();
-                self.bucket_snapshot = Some((BucketSnapshot::take(&self.copies.bucket), model));
-                self.machine.node().signal("CONT");
+                let snapshot = self
+                    .machine
+                    .node()
+                    .frozen(|| BucketSnapshot::take(&self.copies.bucket));
+                self.bucket_snapshot = Some((snapshot, model));
             }
             Step::Rewind => self.rewind(),
             Step::Clone => self.run_clone()?,
@@ -225,7 +227,7 @@ impl History {
         self.expect_takeover(CopyKind::Mirror);
         let owner = self.copies.bucket.path("owner");
         fs::remove_file(&owner).expect("an owner");
-        wait::until("the takeover", TIMEOUT, || {
+        wait::until("the takeover", || {
             let is_allowed = refusal(self.machine.node().client()).is_none();
             (owner.exists() && is_allowed).then_some(())
         });
@@ -295,8 +297,10 @@ impl History {
             self.counts.losses += 1;
         } else {
             // A file whose points were all deleted before the snapshot is not read, and the node soon removes it.
-            return wait::within(TIMEOUT, || self.lost_files().is_empty().then_some(()))
-                .ok_or(format!("the node hides the loss of {lost:?}: {answer}"));
+            return wait::within(wait::DEADLINE, || {
+                self.lost_files().is_empty().then_some(())
+            })
+            .ok_or(format!("the node hides the loss of {lost:?}: {answer}"));
         }
 
         self.await_mirror()?;
@@ -337,7 +341,7 @@ impl History {
         if refusal(self.machine.node().client()).is_none() {
             self.copies.bucket.wait_for_beats(1);
         }
-        self.machine.node().freeze();
+        let _frozen = self.machine.node().freeze();
         let sandbox = self.copies.machine();
         DiskSnapshot::take(&self.machine.sandbox).apply_to(&sandbox);
         let clone = Machine {
@@ -352,7 +356,6 @@ impl History {
             self.apply(step)?;
         }
         self.machine = original;
-        self.machine.node().signal("CONT");
         Ok(())
     }
 
@@ -379,7 +382,7 @@ impl History {
         let bucket = &self.copies.bucket;
         let previous_beat = bucket.beat();
         client.flush();
-        let is_allowed = wait::until("the mirror's verdict", TIMEOUT, || {
+        let is_allowed = wait::until("the mirror's verdict", || {
             if bucket.beat() != previous_beat && bucket.is_equal_to(&self.machine.sandbox) {
                 return Some(true);
             }

@@ -2,6 +2,8 @@
 
 use super::*;
 
+use process_tests::wait;
+
 /// The source has weekly shard groups and `START` is a Monday, so the field can have a different type each week.
 #[test]
 fn backfill_uses_field_type_of_each_interval() {
@@ -150,7 +152,7 @@ fn backfill_keeps_complete_results_of_partly_expired_intervals() {
     let file_count = sandbox.data_files(".parquet").len();
     node.client()
         .run("ALTER RETENTION POLICY raw ON d DURATION 5d");
-    wait::until("files expire", TIMEOUT, || {
+    wait::until("files expire", || {
         (sandbox.data_files(".parquet").len() < file_count).then_some(())
     });
     node.client()
@@ -276,7 +278,7 @@ fn unrunnable_backfill_fails_without_blocking_others() {
         "\"homeless\",\"failed\"",
         "\"reader\",\"finished\"",
     ];
-    wait::until("all have ended", Duration::from_secs(30), || {
+    wait::until("all have ended", || {
         let backfills = run_as_root("SHOW BACKFILLS");
         states
             .iter()

@@ -5,7 +5,7 @@ use std::net::UdpSocket;
 use process_tests::{Client, Cluster, Node, Sandbox, wait};
 
 use super::receiver::Receiver;
-use super::{TIMEOUT, logged_losses, subscribe, subscriber_counter};
+use super::{logged_losses, subscribe, subscriber_counter};
 
 fn start_with_database(sandbox: &Sandbox) -> Node {
     let node = sandbox.start();
@@ -19,7 +19,7 @@ fn write_point(client: &Client, time: u64) {
 
 fn wait_for_lost(client: &Client, count: u64) {
     let line = format!("hyperbytedb_subscription_points_lost_total {count}\n");
-    wait::until(&line, TIMEOUT, || {
+    wait::until(&line, || {
         client.get("/metrics").text().contains(&line).then_some(())
     });
 }
@@ -145,7 +145,7 @@ fn shutdown_delivers_queued_points_and_pending_udp_batch() {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     socket.send_to(b"m v=1 20", sandbox.udp_address()).unwrap();
     node.signal("TERM");
-    wait::until("the node waits for its subscribers", TIMEOUT, || {
+    wait::until("the node waits for its subscribers", || {
         let log = sandbox.log();
         log.contains("delivering queued points").then_some(())
     });
@@ -177,7 +177,7 @@ fn any_takes_turns_and_moves_on_after_every_failure() {
     subscribe(client, "s", "ANY", &urls);
     for time in 0..6 {
         write_point(client, time);
-        wait::until("the point is delivered", TIMEOUT, || {
+        wait::until("the point is delivered", || {
             (subscriber_counter(client, "pointsWritten") > time).then_some(())
         });
     }
@@ -192,7 +192,7 @@ fn any_keeps_points_for_a_destination_that_is_down_if_the_other_answers_404() {
     let node = start_with_database(&sandbox);
     subscribe(node.client(), "s", "ANY", &[&missing.url, &down.url]);
     write_point(node.client(), 1);
-    wait::until("both have failed twice", TIMEOUT, || {
+    wait::until("both have failed twice", || {
         (subscriber_counter(node.client(), "writeFailures") >= 4).then_some(())
     });
     down.set_status(204);
@@ -232,7 +232,7 @@ fn url_query_is_sent_but_its_credentials_are_not_logged() {
 #[test]
 fn line_too_long_for_udp_is_lost_without_blocking_others() {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
+    socket.set_read_timeout(Some(wait::DEADLINE)).unwrap();
     let sandbox = Sandbox::new();
     let node = start_with_database(&sandbox);
     let url = format!("udp://{}", socket.local_addr().unwrap());

@@ -10,7 +10,7 @@ use process_tests::random::{SeededRng, seeds};
 use process_tests::{Client, Node, Sandbox, wait};
 
 use super::receiver::Receiver;
-use super::{TIMEOUT, logged_losses, subscriber_counter};
+use super::{logged_losses, subscriber_counter};
 
 const STEPS: usize = 250;
 const DATABASES: [&str; 3] = ["a", "b", "c"];
@@ -225,7 +225,7 @@ fn every_owed_point_is_delivered_once_or_counted_as_lost() {
         for database in DATABASES {
             client.run(&format!("DROP DATABASE {database}"));
         }
-        wait::until("the counters add up", TIMEOUT, || {
+        wait::until("the counters add up", || {
             let vars = client.get("/debug/vars").json();
             let lost = vars["write"]["values"]["subWriteDrop"].as_u64().unwrap();
             let counted = subscriber_counter(client, "pointsWritten") + lost;

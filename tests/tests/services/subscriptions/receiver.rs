@@ -6,8 +6,6 @@ use std::sync::{Arc, Condvar, Mutex};
 
 use process_tests::wait;
 
-use super::TIMEOUT;
-
 /// A request that was answered with 204.
 #[derive(Debug, Clone)]
 pub struct AcceptedRequest {
@@ -80,7 +78,7 @@ impl Receiver {
     }
 
     pub fn wait_for(&self, time: u64) {
-        wait::until(&format!("point {time} arrives"), TIMEOUT, || {
+        wait::until(&format!("point {time} arrives"), || {
             self.times().contains(&time).then_some(())
         });
     }

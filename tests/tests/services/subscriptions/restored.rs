@@ -7,7 +7,7 @@ use process_tests::{Client, Sandbox, tools, wait};
 use serde_json::json;
 
 use super::receiver::Receiver;
-use super::{TIMEOUT, subscribe};
+use super::subscribe;
 
 const HOUR_SECS: u64 = 3600;
 /// The start of an hour that the real clock has not reached, in seconds since 1970.
@@ -26,7 +26,7 @@ fn nanoseconds(minute: u64) -> u64 {
 }
 
 fn wait_for_first_results(client: &Client) {
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         for measurement in ["by_query", "by_task"] {
             let rows = client.rows("d", &format!("SELECT v FROM {measurement}"));
             assert_eq!(rows.len(), 1, "{measurement}");

@@ -17,7 +17,7 @@ use process_tests::{Client, Cluster, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
 use self::inbox::{Answer, Inbox, Received};
-use super::{Api, RARELY, TASKS, TIMEOUT, sandbox, text, wait_for_metric};
+use super::{Api, RARELY, TASKS, sandbox, text, wait_for_metric};
 
 const PACKAGES: [&str; 10] = [
     "array",
@@ -117,7 +117,7 @@ fn request_run(api: Api<'_>, task: &str) -> String {
 }
 
 fn wait_for_end(api: Api<'_>, run: &str) -> Value {
-    wait::until("the run ends", TIMEOUT, || {
+    wait::until("the run ends", || {
         Some(api.get(run)).filter(|run| run["finishedAt"].is_string())
     })
 }
@@ -307,13 +307,13 @@ fn retry_that_no_longer_finds_its_row_counts_the_request_as_undelivered() {
         post(&url, "r._field")
     );
     let task = api.create(&script("every: 1s", &body));
-    wait::until("the first attempt", TIMEOUT, || {
+    wait::until("the first attempt", || {
         api.get(&task)["lastRunAt"].is_string().then_some(())
     });
     retry_now(api, &task);
 
     let counts = "0 delivered, 0 refused, 0 unanswered, 1 not sent";
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         let stored = api.get(&task);
         assert_eq!(stored["undeliveredRequests"], 1);
         assert_eq!(
@@ -352,7 +352,7 @@ fn deposed_leader_sends_no_further_row_and_the_next_one_makes_the_run() {
         ("b", _) => Answer::Status(404),
         _ => Answer::Status(200),
     });
-    let mut cluster = cluster_allowing(&inbox).start_all();
+    let mut cluster = cluster_allowing(&inbox).with_elections().start_all();
     let leader = cluster.leader();
     let api = Api(cluster.client(leader), "");
     let task = api.create(&sender(&inbox, &["a", "b", "c"]));
@@ -360,7 +360,7 @@ fn deposed_leader_sends_no_further_row_and_the_next_one_makes_the_run() {
     inbox.wait_for(1);
 
     cluster.nodes[leader].kill_replicator();
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         for other in [1, 2].map(|step| cluster.client((leader + step) % 3)) {
             assert_eq!(Api(other, "").get(&task)["undeliveredRequests"], 1);
         }
@@ -413,7 +413,7 @@ fn clean_stop_lets_a_sender_finish_and_starts_no_further_run() {
     inbox.wait_for(2);
 
     node.signal("TERM");
-    wait::until("the node waits for the run", TIMEOUT, || {
+    wait::until("the node waits for the run", || {
         sandbox
             .log()
             .contains("finishing the runs of senders")

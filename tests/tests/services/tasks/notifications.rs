@@ -12,7 +12,7 @@ use process_tests::{Cluster, Node, S3Service, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
 use super::rights::token;
-use super::{ADMIN, Api, RARELY, TASKS, TIMEOUT, sandbox, text};
+use super::{ADMIN, Api, RARELY, TASKS, sandbox, text};
 
 const ROWS: &str = r#"array.from(rows: [{n: 1}, {n: 2}, {n: 3}])"#;
 
@@ -360,7 +360,7 @@ fn run_whose_request_got_no_answer_is_not_retried() {
     let error = api.wait_for_failure(&api.create(&receiver.script("every: 1s", &body)));
     assert!(error.contains("did not answer"), "{error}");
 
-    let bodies = wait::until("two runs", TIMEOUT, || {
+    let bodies = wait::until("two runs", || {
         Some(receiver.bodies()).filter(|bodies| bodies.len() > 1)
     });
     assert_ne!(bodies[0], bodies[1]);
@@ -455,7 +455,7 @@ fn influx_command_lists_and_deletes_secrets_and_prints_no_value() {
 #[test]
 fn late_points_and_a_new_leader_repeat_no_request() {
     let receiver = Receiver::start();
-    let mut cluster = Cluster::new(3);
+    let mut cluster = Cluster::new(3).with_elections();
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("continuous_queries", "run_interval", "\"200ms\"");
     cluster.set("notifications", "allowed_origins", &receiver.origins());
@@ -485,7 +485,7 @@ fn late_points_and_a_new_leader_repeat_no_request() {
                 .write("d", &format!("live,node={index} v=1 {second}000000000"));
         }
         expected.push((second + 1).to_string());
-        wait::until("the request", TIMEOUT, || {
+        wait::until("the request", || {
             (receiver.bodies().len() >= expected.len()).then_some(())
         });
         wait_for_two_more_runs(Api(cluster.client(leader), ""), &sender);
@@ -495,7 +495,7 @@ fn late_points_and_a_new_leader_repeat_no_request() {
         }
         cluster.nodes[silent].start_replicator();
         if leader_fails {
-            wait::until("another leader", TIMEOUT, || {
+            wait::until("another leader", || {
                 (cluster.leader() != leader).then_some(())
             });
             cluster.nodes[leader].start();
@@ -509,7 +509,7 @@ fn late_points_and_a_new_leader_repeat_no_request() {
     let secrets = format!("/api/v2/orgs/{}/secrets", text(&api.get(&sender)["orgID"]));
     cluster.wait_for_voters();
     api.expect(204, "PATCH", &secrets, &json!({"key": "1"}));
-    wait::until("another node has the secret", TIMEOUT, || {
+    wait::until("another node has the secret", || {
         (Api(cluster.client(1), "").get(&secrets)["secrets"] == json!(["key"])).then_some(())
     });
 }
@@ -518,7 +518,7 @@ fn late_points_and_a_new_leader_repeat_no_request() {
 fn wait_for_two_more_runs(api: Api<'_>, task: &str) {
     for _ in 0..2 {
         let completed = api.get(task)["latestCompleted"].clone();
-        wait::until("another run", TIMEOUT, || {
+        wait::until("another run", || {
             (api.get(task)["latestCompleted"] != completed).then_some(())
         });
     }

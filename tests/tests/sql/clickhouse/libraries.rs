@@ -4,13 +4,13 @@ use std::process::Command;
 
 use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND};
 use process_tests::node::quote_path;
-use process_tests::{tests_path, tools};
+use process_tests::{environment, tests_path, tools};
 
 use super::{ClickHouseNode, sandbox};
 
 fn python() -> Command {
     let interpreter = tools::python("clickhouse");
-    let mut command = Command::new(interpreter);
+    let mut command = environment::command(interpreter);
     // Do not write bytecode into the source tree.
     command.arg("-B");
     command
@@ -50,7 +50,7 @@ fn sqlalchemy_dialect_reflects_tables_and_joins_over_tls() {
 fn javascript_client_lists_tables_and_joins() {
     let install_dir = tools::npm_packages();
     let node = ClickHouseNode::with_users(sandbox());
-    let mut interpreter = Command::new("node");
+    let mut interpreter = environment::command("node");
     interpreter.env("NODE_PATH", install_dir.join("node_modules"));
     run_script(interpreter, "client.cjs", &[node.clickhouse.url()]);
 }

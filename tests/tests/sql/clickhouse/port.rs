@@ -1,7 +1,6 @@
 //! The ClickHouse port has the protections of the main port, and none of its routes. No test here needs the engine.
 
 use std::net::TcpListener;
-use std::time::Duration;
 
 use process_tests::raw::RawConnection;
 use process_tests::{Reply, Sandbox, wait};
@@ -186,7 +185,7 @@ fn rate_limit_is_shared_with_the_main_port_and_spares_ping() {
     let sandbox = sandbox().with("rate_limit", "enabled", "true");
     let node = ClickHouseNode::start(sandbox.with("rate_limit", "max_requests_per_second", "1"));
     // The ClickHouse port gets at most one request per second, so a limit of its own would refuse none.
-    let refused = wait::until("a refusal", Duration::from_secs(60), || {
+    let refused = wait::until("a refusal", || {
         let is_accepted = node.node.client().get("/query?q=SHOW+DATABASES").status == 200;
         is_accepted
             .then(|| greet(&node, "", &[]))

@@ -1,7 +1,6 @@
 //! The ways to send a statement, and what becomes of its result.
 
 use std::io::Write;
-use std::time::Duration;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -182,7 +181,7 @@ fn shutdown_closes_the_port_but_finishes_its_running_statement() {
     connection.send(head.as_bytes()).unwrap();
     assert_eq!(connection.read_reply().unwrap().status, 100);
     node.node.signal("TERM");
-    wait::until("the port closes", Duration::from_secs(60), || {
+    wait::until("the port closes", || {
         RawConnection::connect(node.address()).err()
     });
     connection.send(b"SELECT 7").unwrap();

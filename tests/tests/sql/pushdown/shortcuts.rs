@@ -1,7 +1,5 @@
 //! Partial aggregates and sending only the newest or the top rows never change a result, its names or its types.
 
-use std::time::Duration;
-
 use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Node, Reply, Sandbox, setting, wait};
 use serde_json::{Value, json};
@@ -144,7 +142,7 @@ fn start_with_summaries(sandbox: &Sandbox, rng: &mut SeededRng) -> (Node, SqlCli
         sql.write(lines);
         node.client().flush();
     }
-    wait::until("all days have summaries", Duration::from_secs(60), || {
+    wait::until("all days have summaries", || {
         (cost(&sql.send("SELECT avg(v) FROM cpu"), "rows") == 0).then_some(())
     });
     (node, sql)

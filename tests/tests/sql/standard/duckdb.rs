@@ -1,16 +1,16 @@
 //! A DuckDB that keeps running, since its start takes longer than all the statements of a test.
 
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Stdio};
 
-use process_tests::{tests_path, tools};
+use process_tests::{environment, tests_path, tools};
 use serde_json::{Value, json};
 
 pub struct DuckDb(Child);
 
 impl DuckDb {
     pub fn start() -> Self {
-        let mut python = Command::new(tools::python("duckdb"));
+        let mut python = environment::command(tools::python("duckdb"));
         python.arg(tests_path("tests/sql/standard/duckdb_answers.py"));
         python.stdin(Stdio::piped()).stdout(Stdio::piped());
         Self(python.spawn().unwrap())

@@ -20,9 +20,6 @@ fn fixture_without_configured_keys() -> Fixture {
     fixture.sandbox.unset("storage.s3", "secret_access_key");
     fixture.sandbox.launcher = vec![
         "env".to_string(),
-        "-i".to_string(),
-        format!("PATH={}", std::env::var("PATH").unwrap()),
-        "AWS_EC2_METADATA_DISABLED=true".to_string(),
         "AWS_SHARED_CREDENTIALS_FILE=credentials".to_string(),
         "AWS_CONFIG_FILE=profile".to_string(),
     ];

@@ -5,7 +5,7 @@ use std::sync::mpsc;
 use process_tests::node::find_files;
 use process_tests::{tools, wait};
 
-use super::{Fixture, TIMEOUT, is_file_request, wait_for_health};
+use super::{Fixture, is_file_request, wait_for_health};
 
 const QUOTA_EXCEEDED: (&str, &str) = (
     "403 Forbidden",
@@ -126,7 +126,7 @@ fn idle_node_reports_an_unreachable_bucket_until_it_answers_again() {
     // The idle passes between these beats succeed.
     refused.try_iter().for_each(drop);
     let mut beats = 0;
-    wait::until("three more beats", TIMEOUT, || {
+    wait::until("three more beats", || {
         let health = node.client().get("/health");
         assert_eq!(health.status, 200);
         assert!(

@@ -6,7 +6,7 @@ use std::path::Path;
 use process_tests::cluster::wipe;
 use process_tests::{Node, advice, wait};
 
-use super::{Fixture, TIMEOUT, is_file_request};
+use super::{Fixture, is_file_request};
 
 fn run(fixture: &Fixture, node: &Node, arguments: &[&str]) -> (bool, String) {
     fixture
@@ -76,7 +76,7 @@ fn files_are_given_up_once_the_bucket_has_shown_their_objects_to_be_missing_or_c
 
     assert_eq!(fixture.sandbox.data_files(".damaged").len(), 2);
     assert_eq!(node.client().rows("d", "SHOW MEASUREMENTS"), [["c"]]);
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         assert_eq!(fixture.bucket.manifest_files().len(), 1);
         assert_eq!(node.client().get("/health").status, 200);
     });
@@ -92,7 +92,7 @@ fn file_in_whose_place_the_mirror_keeps_older_ones_is_not_given_up_and_the_advic
     fixture.sandbox.set("storage", "backend", "'local'");
     let node = fixture.sandbox.start();
     succeed(&fixture, &node, &["compact", "--wait"]);
-    let [compacted] = wait::until("one file", TIMEOUT, || {
+    let [compacted] = wait::until("one file", || {
         <[_; 1]>::try_from(fixture.sandbox.data_files(".parquet")).ok()
     });
     node.stop();
@@ -135,7 +135,7 @@ fn files_that_a_recovery_has_skipped_are_put_back_with_their_series_or_given_up(
 
     assert_eq!(node.client().rows("d", "SHOW SERIES"), [["a,h=x"], ["c"]]);
     assert_eq!(count(&node, "a"), 1);
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         assert_eq!(fixture.bucket.manifest_files().len(), 2);
         assert_eq!(node.client().get("/health").status, 200);
     });

@@ -6,7 +6,7 @@ use process_tests::client::url_encode;
 use process_tests::cluster::wipe;
 use process_tests::{Node, wait};
 
-use super::{Fixture, TIMEOUT, is_file_request, wait_for_health};
+use super::{Fixture, is_file_request, wait_for_health};
 
 const RECOVER: [&str; 3] = ["recover", "--from", "s3"];
 const LINES: &str = "a,h=x v=1 1\na,h=y v=2 1\nb,h=x v=3 1\nc,h=x v=4 1";
@@ -23,7 +23,7 @@ fn lose_disk(fixture: &Fixture, node: Node) {
 }
 
 fn wait_until_healthy(node: &Node) {
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         let health = node.client().get("/health");
         assert_eq!(health.status, 200, "{}", health.text());
     });
@@ -155,7 +155,7 @@ fn local_copy_of_a_corrupt_object_survives_the_recovery_and_replaces_the_object(
 
     fixture.respond_with(|_| None);
     let _node = fixture.sandbox.start();
-    wait::until("the object is replaced", TIMEOUT, || {
+    wait::until("the object is replaced", || {
         (fs::read(&object).ok()? == content).then_some(())
     });
 }

@@ -7,7 +7,7 @@ use process_tests::cluster::wipe;
 use process_tests::disk::SmallDisk;
 use process_tests::wait;
 
-use super::{Fixture, TIMEOUT};
+use super::Fixture;
 
 #[test]
 fn recovery_leaves_no_download_on_the_disk() {
@@ -44,14 +44,14 @@ fn object_of_a_dropped_file_stays_until_the_backup_that_holds_it_ends() {
     fixture.upload(&node, "d", "later v=1 1");
     let (_, later_object) = fixture.file_and_object("later");
     let _dropped = client.query("d", "DROP MEASUREMENT held; DROP MEASUREMENT later");
-    wait::until("the other object is deleted", TIMEOUT, || {
+    wait::until("the other object is deleted", || {
         (!later_object.exists()).then_some(())
     });
 
     let copy = client.get(&format!("{target}&file={}", url_encode(&path)));
     assert!(copy.body == content, "{}", copy.text());
     client.send("DELETE", &target, &[], "").unwrap();
-    wait::until("the held object is deleted", TIMEOUT, || {
+    wait::until("the held object is deleted", || {
         (!object.exists()).then_some(())
     });
 }

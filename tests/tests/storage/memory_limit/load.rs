@@ -36,7 +36,6 @@ const BULK_CLIENTS: u64 = 4;
 const PROMETHEUS_AGENTS: usize = 12;
 /// Each of them holds a range of rows and the buffers of its response.
 const STALLED_CLIENTS: usize = 16;
-const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 const LOW_MEMORY: &str = "the node is low on memory";
 
 /// The timestamp of a round. Rounds are ten seconds apart.
@@ -112,7 +111,7 @@ impl Load {
     /// Writes a body, and retries on 503 as agents do.
     fn write(&self, headers: &[(&str, &str)], body: &[u8]) {
         let target = format!("/write?db={DATABASE}");
-        wait::until("a write is accepted", RETRY_TIMEOUT, || {
+        wait::until("a write is accepted", || {
             let reply = self.client.send("POST", &target, headers, body).unwrap();
             if reply.status == 503 {
                 increment(&self.retried_writes);
@@ -155,7 +154,7 @@ impl Load {
     /// Sends Prometheus's usual batch from more agents at once than the node has room for.
     pub fn write_samples(&self) {
         let write = || {
-            wait::until("a remote write is accepted", RETRY_TIMEOUT, || {
+            wait::until("a remote write is accepted", || {
                 let status = remote_write(&self.client, 2_000).unwrap().status;
                 assert!(matches!(status, 204 | 503), "{status}");
                 (status == 204).then_some(())
@@ -219,7 +218,7 @@ impl Load {
 
     /// A read that the node stops to protect itself is repeated, and counted.
     fn read_shape(&self, reader: Reader, points: Points) -> Result<Digest, String> {
-        wait::until("a read ends", RETRY_TIMEOUT, || {
+        wait::until("a read ends", || {
             match reader.read(&self.client, points.shape.measurement(), points.shape) {
                 Err(error) if error.contains(LOW_MEMORY) || error.starts_with(BROKEN_RESPONSE) => {
                     assert_eq!(self.client.get("/ping").status, 204);
@@ -238,7 +237,7 @@ impl Load {
     }
 
     fn query_node(&self, client: &Client, statement: &str) -> Vec<Value> {
-        wait::until(statement, RETRY_TIMEOUT, || {
+        wait::until(statement, || {
             let Ok(reply) = client.try_query(DATABASE, statement) else {
                 // The node aborts the response of a stopped query if its client is behind. It must still be alive.
                 assert_eq!(client.get("/ping").status, 204);
@@ -317,7 +316,7 @@ impl Load {
         let connect = |_| {
             let mut stream = TcpStream::connect(&self.address).unwrap();
             write!(stream, "GET {target} HTTP/1.1\r\nHost: localhost\r\n\r\n").unwrap();
-            stream.set_read_timeout(Some(RETRY_TIMEOUT)).unwrap();
+            stream.set_read_timeout(Some(wait::DEADLINE)).unwrap();
             stream
         };
         let streams: Vec<TcpStream> = (0..STALLED_CLIENTS).map(connect).collect();

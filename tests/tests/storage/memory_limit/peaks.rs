@@ -8,7 +8,7 @@ use std::fs;
 
 use process_tests::client::url_encode;
 use process_tests::random::{self, SeededRng};
-use process_tests::{Client, Node, Sandbox, setting, wait};
+use process_tests::{Client, Node, Sandbox, setting};
 
 use self::cases::{Case, Format, Outcome, SHAPES, Shape};
 use super::load::DATABASE;
@@ -95,9 +95,7 @@ fn check_compaction(sandbox: &Sandbox, shape: Shape) -> Option<String> {
     let compact = || client.send("POST", "/api/v1/compact", &[], r#"{"wait_secs": 50}"#);
     let (reply, growth_mib) = measure(&node, compact);
     assert_eq!(reply.unwrap().status, 200);
-    wait::until("the merged files are removed", QUERY_TIMEOUT, || {
-        (sandbox.data_files(".parquet").len() == 1).then_some(())
-    });
+    assert_eq!(sandbox.data_files(".parquet").len(), 1);
     node.kill();
 
     let report = format!("{growth_mib} MiB: compaction of {shape:?}");
@@ -226,9 +224,7 @@ fn compaction_of_long_series_keys_stays_within_its_allowance_measured() {
     let (reply, growth_mib) = measure(&node, compact);
 
     assert_eq!(reply.unwrap().status, 200);
-    wait::until("the merged files are removed", QUERY_TIMEOUT, || {
-        (sandbox.data_files(".parquet").len() == 1).then_some(())
-    });
+    assert_eq!(sandbox.data_files(".parquet").len(), 1);
     let counts = client.rows(DATABASE, "SELECT count(v) FROM m");
     assert_eq!(counts[0][1], FILES * SERIES_PER_FILE);
     eprintln!("{growth_mib} MiB: compaction of long series keys");

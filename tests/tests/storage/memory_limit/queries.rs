@@ -1,6 +1,5 @@
 //! Queries over far more data than `query.memory_max_mb`.
 
-use std::fs;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -116,14 +115,6 @@ fn small_limit_gives_the_same_results_as_a_large_one() {
     }
 }
 
-/// The most memory that a node has had, in MiB.
-pub fn peak_mib(node: &Node) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
-    let line = status.lines().find(|line| line.starts_with("VmHWM:"));
-    let kilobytes = line.unwrap().split_whitespace().nth(1).unwrap();
-    kilobytes.parse::<u64>().unwrap() >> 10
-}
-
 #[test]
 fn heavy_statements_take_at_most_twice_the_limit_at_one_and_ten_times_the_size_measured() {
     const LIMIT_MIB: u64 = 16;
@@ -166,7 +157,7 @@ fn heavy_statements_take_at_most_twice_the_limit_at_one_and_ten_times_the_size_m
         for size in ["1", "10"] {
             let statement = format!("SELECT {}", select.replace('#', size));
             let response = response(&node, &statement);
-            let growth_mib = peak_mib(&node).saturating_sub(before_mib);
+            let growth_mib = node.peak_mib().saturating_sub(before_mib);
             let is_answered = response.contains("\"values\"") && !response.contains("\"error\"");
             let is_refused = response.contains("query.memory_max_mb");
             eprintln!("{growth_mib} MiB, answered: {is_answered}: {statement}");
@@ -193,12 +184,12 @@ fn long_subquery_is_not_copied_for_each_level_around_it_measured() {
     );
     let body = format!("db={DATABASE}&q={}", url_encode(&statement));
     let form = [("Content-Type", "application/x-www-form-urlencoded")];
-    let before_mib = peak_mib(&node);
+    let before_mib = node.peak_mib();
 
     let reply = node.client().send("POST", "/query", &form, &body).unwrap();
 
     assert!(reply.text().contains(",7]]"), "{}", reply.text());
-    let growth_mib = peak_mib(&node).saturating_sub(before_mib);
+    let growth_mib = node.peak_mib().saturating_sub(before_mib);
     assert!(growth_mib < 100, "{growth_mib} MiB");
 }
 

@@ -3,7 +3,7 @@
 use process_tests::{Client, Node, Sandbox, random, setting};
 
 use super::load::DATABASE;
-use super::queries::{QUERY_TIMEOUT, peak_mib, quiet_sandbox};
+use super::queries::{QUERY_TIMEOUT, quiet_sandbox};
 use super::readers::{READERS, Reader};
 use super::shapes::{Expected, Points, SHAPES, Shape};
 
@@ -52,7 +52,7 @@ fn check_read(
 
     let before_mib = node.resident_bytes() >> 20;
     let result = reader.read(&client, points.shape.measurement(), points.shape);
-    let growth_mib = peak_mib(&node).saturating_sub(before_mib);
+    let growth_mib = node.peak_mib().saturating_sub(before_mib);
     // Unlike a stop, this leaves the repeated points in the memtable.
     node.kill();
 

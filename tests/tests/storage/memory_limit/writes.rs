@@ -3,15 +3,13 @@
 use std::fs;
 use std::sync::mpsc;
 use std::thread;
-use std::time::Duration;
 
 use process_tests::protobuf::{bytes_field, snappy};
-use process_tests::{Client, Node, Reply, Sandbox};
+use process_tests::{Client, Node, Reply, Sandbox, wait};
 
 use super::load::DATABASE;
 
 const MEMORY_KEY: &str = "server.body_memory_max_mb";
-const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn start_small_node(sandbox: &mut Sandbox) -> Node {
     sandbox.set("server", "memory_mb", "256");
@@ -112,7 +110,7 @@ fn waiting_writes_count_with_their_decoded_size() {
         }
 
         for _ in 0..CLIENTS - 3 {
-            let reply = replies.recv_timeout(TIMEOUT).unwrap().unwrap();
+            let reply = replies.recv_timeout(wait::DEADLINE).unwrap().unwrap();
             assert_eq!(reply.status, 503);
             assert!(reply.text().contains(MEMORY_KEY), "{}", reply.text());
         }

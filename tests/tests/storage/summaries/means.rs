@@ -1,11 +1,9 @@
 //! Means of integers whose sums exceed 64 bits.
 
-use std::process::Command;
-
 use process_tests::random::{SeededRng, seed};
-use process_tests::{Node, Sandbox, tests_path, tools, wait};
+use process_tests::{Node, Sandbox, environment, tests_path, tools, wait};
 
-use super::{TIMEOUT, compact, eager_sandbox, summarized_rows};
+use super::{compact, eager_sandbox, summarized_rows};
 
 const ROWS: u64 = 8640;
 
@@ -95,7 +93,7 @@ fn summary_of_an_earlier_version_is_rebuilt_when_a_mean_needs_it() {
     let sandbox = Sandbox::new().with("storage", "summary_max_percent", "100");
     let fixture = tests_path("tests/storage/summaries/unmarked-sums/.");
     tools::run(
-        Command::new("cp")
+        environment::command("cp")
             .arg("-r")
             .arg(fixture)
             .arg(sandbox.path()),
@@ -105,7 +103,7 @@ fn summary_of_an_earlier_version_is_rebuilt_when_a_mean_needs_it() {
     assert_sum_overflows(&node, "huge");
     assert_eq!(mean(&node, "SELECT mean(huge) FROM m") as i64, 1 << 62);
     let statement = "SELECT mean(large) FROM m";
-    wait::until("the summary is rebuilt", TIMEOUT, || {
+    wait::until("the summary is rebuilt", || {
         assert_eq!(mean(&node, statement) as i64, 1 << 53);
         (summarized_rows(&node, statement) == ROWS).then_some(())
     });

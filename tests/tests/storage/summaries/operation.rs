@@ -2,6 +2,8 @@
 
 use super::*;
 
+use process_tests::wait;
+
 #[test]
 fn forced_compaction_rewrites_summaries_removed_from_a_running_node() {
     let sandbox = Sandbox::new();
@@ -44,7 +46,7 @@ fn summaries_are_removed_and_explained_as_absent_once_the_key_is_turned_off() {
     let node = sandbox.start();
     let text = plan(&node);
     assert!(text.contains(&format!("summaries: {DAYS} files without")));
-    wait::until("the summaries are removed", TIMEOUT, || {
+    wait::until("the summaries are removed", || {
         summary_files(&sandbox).is_empty().then_some(())
     });
 }

@@ -137,6 +137,7 @@ impl EngineProcess {
             skip_statement_checks: false,
             ignore_costs: cfg!(feature = "test-hooks")
                 && std::env::var_os(IGNORE_COSTS_VARIABLE).is_some(),
+            keep_priority: storage::long_work::keeps_normal_priority(),
             zone_rules: Zone::all()
                 .map(|zone| (zone.name().to_string(), zone.tzif().into()))
                 .collect(),

@@ -14,7 +14,7 @@ use rustix::fs::{FallocateFlags, fallocate};
 
 use crate::config::EngineConfig;
 use crate::disk::free_bytes;
-use crate::worker::WorkerSignal;
+use crate::worker::{WorkerGate, WorkerSignal};
 
 /// The name of the ballast, in the directory of the catalog, and in that of the WAL if it is on another disk.
 pub const BALLAST_FILE: &str = "BALLAST";
@@ -57,7 +57,7 @@ impl Ballast {
     }
 
     /// Creates the ballast files once there is room for them, and returns when they exist or the engine stops.
-    pub fn create_when_possible(&self) {
+    pub fn create_when_possible(&self, gate: &WorkerGate) {
         let device = |directory: &Path| fs::metadata(directory).map(|it| it.dev()).ok();
         let mut missing = vec![&self.meta_dir];
         if device(&self.wal_dir) != device(&self.meta_dir) {
@@ -65,11 +65,15 @@ impl Ballast {
         }
 
         loop {
+            let job = gate.begin_job();
+            let generation = self.signal.begin_poll();
             missing.retain(|directory| !self.create(directory));
+            drop(job);
+
             if missing.is_empty() || self.signal.is_stopped() {
                 return;
             }
-            self.signal.wait(self.signal.generation(), POLL_INTERVAL);
+            self.signal.wait(generation, POLL_INTERVAL);
         }
     }
 

@@ -32,6 +32,8 @@ mod token_uses;
 mod usage;
 mod version_ceiling;
 mod wal_stream;
+#[cfg(feature = "test-hooks")]
+mod worker_hooks;
 mod write;
 
 pub use anti_entropy::AntiEntropyTable;
@@ -79,7 +81,7 @@ use crate::flush_plan::full_disk;
 use crate::kv::{check_no_swap_interrupted, check_stores_unmixed};
 use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
-use crate::purge::purge_loop;
+use crate::purge::{await_purges, purge_loop};
 use crate::retention::{RemovalScope, expire, worker::retention_loop};
 use crate::scrub::scrub_loop;
 use crate::secured::Secured;
@@ -94,7 +96,7 @@ use crate::table::Table;
 use crate::table::schema::{Schema, SchemaLock};
 use crate::table::series_bounds::SeriesBounds;
 use crate::wal::Wal;
-use crate::worker::{PanickedWorkers, Worker, WorkerSignal};
+use crate::worker::{PanickedWorkers, Worker, WorkerGate, WorkerSignal};
 use crate::write::group_commit::{CommitRequest, write_loop};
 
 /// The number of writes that may wait for the WAL.
@@ -179,7 +181,10 @@ impl Engine {
             panicked,
         };
         if let Some(sweep) = sweep {
-            engine.start_worker("orphan-sweep", move |state| sweep.run(state))?;
+            engine.start_worker("orphan-sweep", move |state| {
+                let _job = state.worker_gate.begin_job();
+                sweep.run(state);
+            })?;
         }
         engine.start_worker("memtable-merge", move |state| {
             merge_loop(state, &merge_queue);
@@ -199,7 +204,9 @@ impl Engine {
         engine.start_worker("summaries", summary_loop)?;
         engine.start_worker("file-purger", move |state| purge_loop(state, &purge_queue))?;
         if engine.state.config.ballast_bytes > 0 {
-            engine.start_worker("ballast", |state| state.ballast.create_when_possible())?;
+            engine.start_worker("ballast", |state| {
+                state.ballast.create_when_possible(&state.worker_gate);
+            })?;
         }
 
         engine.state.deletes.wait(EVICTED_TABLES_WAIT);
@@ -336,6 +343,12 @@ impl Engine {
         self.state.deletes.wait(DELETE_CLEANUP_TIMEOUT);
     }
 
+    /// Waits until the replaced and deleted files that nobody holds any more are gone from the disk. It does not wait for
+    /// a file that a reader or a backup still holds, nor for the removal of a file's object from the S3 mirror.
+    pub fn await_purges(&self) {
+        await_purges(&self.state);
+    }
+
     /// The positions of the WAL.
     #[must_use]
     pub fn positions(&self) -> EnginePositions {
@@ -470,6 +483,7 @@ fn build_state(
         type_claims: TypeClaims::default(),
         source_changes: SourceChanges::default(),
         merge_queue,
+        worker_gate: WorkerGate::default(),
         config,
     })
 }

@@ -167,6 +167,8 @@ pub use table::column_list::ColumnList;
 pub use table::columns::FieldSelection;
 pub use table::schema::Schema;
 pub use wal::{WalGap, WalPosition, WalWatermark, Watermark, WriteOrigin};
+#[cfg(feature = "test-hooks")]
+pub use worker::PausedWorkers;
 pub use write::group_commit::WriteReport;
 pub use write::rejected_rows::RejectedRows;
 pub use write::target::{FloatFields, MigratedWrite, OldNamePolicy, ReservedWrite};

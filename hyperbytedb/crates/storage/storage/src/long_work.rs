@@ -7,6 +7,7 @@
 //! pauses while long queries are waiting for a processor.
 
 use std::cell::Cell;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
@@ -15,6 +16,9 @@ const TIME_SLICE: Duration = Duration::from_micros(200);
 /// How long background work runs between pauses. It gets at least a sixth of the time, however many queries run.
 const BACKGROUND_TIME_SLICE: Duration = Duration::from_millis(4);
 const BACKGROUND_PAUSE: Duration = Duration::from_millis(20);
+
+/// Only a build for tests reads this; see [`keeps_normal_priority`].
+const NORMAL_PRIORITY_VARIABLE: &str = "HYPERBYTEDB_TEST_NORMAL_PRIORITY";
 
 /// Counts how often a long query had to wait at least one time slice to get its processor back.
 static CPU_WAIT_COUNT: AtomicU64 = AtomicU64::new(0);
@@ -34,6 +38,24 @@ enum WorkKind {
 
 thread_local! {
     static CURRENT_WORK: Cell<WorkKind> = const { Cell::new(WorkKind::Short) };
+}
+
+/// Returns true if a test wants no work to have a low priority. Many tests share few processors, where such work could
+/// wait for minutes.
+#[must_use]
+pub fn keeps_normal_priority() -> bool {
+    static IS_SET: LazyLock<bool> =
+        LazyLock::new(|| std::env::var_os(NORMAL_PRIORITY_VARIABLE).is_some());
+
+    cfg!(feature = "test-hooks") && *IS_SET
+}
+
+/// Adds to the nice value of this thread, and of the threads that it starts later. That cannot be taken back.
+pub fn lower_priority(niceness: i32) {
+    if !keeps_normal_priority() {
+        // If the call is refused, the work keeps its normal share of the processors, which is harmless.
+        let _refused = rustix::process::nice(niceness);
+    }
 }
 
 /// Marks the work of this thread as long from now on.

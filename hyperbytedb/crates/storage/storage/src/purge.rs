@@ -1,14 +1,13 @@
 //! The worker that removes files from disk once nobody reads them any more.
 
-use std::iter::once;
-
-use crossbeam_channel::Receiver;
+use crossbeam_channel::{Receiver, bounded};
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::file::FileEntry;
 use crate::error::Result;
 use crate::files::PurgeMessage;
 use crate::state::EngineState;
+use crate::worker::watch_queue;
 
 /// The number of files whose removals may share their directory syncs.
 const MAX_BATCH_FILES: usize = 1024;
@@ -16,11 +15,16 @@ const MAX_BATCH_FILES: usize = 1024;
 /// Removes files until it is stopped. Files left over stay listed as garbage in the catalog until the next startup.
 pub(crate) fn purge_loop(state: &EngineState, queue: &Receiver<PurgeMessage>) {
     let mut is_stopped = false;
-    while !is_stopped && let Ok(first) = queue.recv() {
+    while !is_stopped {
+        watch_queue(queue).ready();
+        let _job = state.worker_gate.begin_job();
+
         let mut files = Vec::new();
-        for message in once(first).chain(queue.try_iter()).take(MAX_BATCH_FILES) {
+        let mut barriers = Vec::new();
+        for message in queue.try_iter().take(MAX_BATCH_FILES) {
             match message {
                 PurgeMessage::File(file) => files.push(*file),
+                PurgeMessage::Barrier(barrier) => barriers.push(barrier),
                 PurgeMessage::Stop => is_stopped = true,
             }
         }
@@ -30,7 +34,16 @@ pub(crate) fn purge_loop(state: &EngineState, queue: &Receiver<PurgeMessage>) {
                 tracing::warn!(%error, "the record of a removed file stays until the next start");
             }
         }
+        drop(barriers);
     }
+}
+
+/// Waits until the purger is done with the files that are in its queue now, or has ended.
+pub(crate) fn await_purges(state: &EngineState) {
+    let (barrier, passed) = bounded(0);
+    // If the purger has ended, the error contains the barrier, which must be dropped before the wait.
+    drop(state.inventory.purge.send(PurgeMessage::Barrier(barrier)));
+    let _disconnected = passed.recv();
 }
 
 /// The removal must be durable: without its record, a file that came back would be an orphan that stays for good.

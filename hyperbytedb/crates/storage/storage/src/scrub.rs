@@ -42,8 +42,12 @@ pub(crate) fn scrub_loop(state: &EngineState) {
     } else {
         POLL_INTERVAL
     };
+    let mut generation = state.scrub.begin_poll();
     while !state.scrub.is_stopped() {
-        state.scrub.wait(state.scrub.generation(), interval);
+        state.scrub.wait(generation, interval);
+        let _job = state.worker_gate.begin_job();
+        generation = state.scrub.begin_poll();
+
         let attended = review_damage(state).and(returned_files.restore(state));
         if let Err(error) = attended {
             // `/health` keeps reporting the file.

@@ -70,7 +70,7 @@ use crate::table::Table;
 use crate::table::schema::SchemaLock;
 use crate::table::series_bounds::SeriesBounds;
 use crate::wal::Wal;
-use crate::worker::WorkerSignal;
+use crate::worker::{WorkerGate, WorkerSignal};
 
 /// The positions of the WAL. These always hold: `truncated <= flushed <= visible` and `durable <= visible`. With an
 /// fsync for every write, `durable` equals `visible`.
@@ -170,6 +170,7 @@ pub(crate) struct EngineState {
     pub source_changes: SourceChanges,
     /// Tables with runs to merge.
     pub merge_queue: Sender<Option<Arc<Table>>>,
+    pub worker_gate: WorkerGate,
 }
 
 impl EngineState {

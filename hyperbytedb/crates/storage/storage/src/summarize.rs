@@ -26,7 +26,8 @@ pub(crate) fn summary_loop(state: &EngineState) {
     let interval = settling_time(state).clamp(POLL_INTERVALS.0, POLL_INTERVALS.1);
     let mut swept_at = None;
     while !signal.is_stopped() {
-        let generation = signal.generation();
+        let job = state.worker_gate.begin_job();
+        let generation = signal.begin_poll();
         if swept_at.is_none_or(|time| state.elapsed_since(time) >= interval) {
             swept_at = Some(state.monotonic.now());
             if let Err(error) = sweep(state) {
@@ -34,6 +35,8 @@ pub(crate) fn summary_loop(state: &EngineState) {
             }
         }
         let _logged = summarize_files(state, &state.tables(), is_due);
+        drop(job);
+
         signal.wait(generation, interval);
     }
 }

@@ -14,11 +14,18 @@
 //! - `ballast`: reserves disk space, and ends once it has.
 //! - `file-purger`: removes replaced files after their last reader is done.
 
+mod gate;
+
+#[cfg(feature = "test-hooks")]
+pub use gate::PausedWorkers;
+pub(crate) use gate::WorkerGate;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use crossbeam_channel::{Receiver, Select};
 use parking_lot::{Condvar, Mutex};
 
 use crate::error::{Result, StorageError};
@@ -50,7 +57,11 @@ impl Drop for PanicGuard {
 }
 
 /// A running thread.
-pub(crate) struct Worker(JoinHandle<()>);
+pub(crate) struct Worker {
+    #[cfg(feature = "test-hooks")]
+    name: &'static str,
+    thread: JoinHandle<()>,
+}
 
 impl Worker {
     /// Starts a thread.
@@ -72,13 +83,28 @@ impl Worker {
             .map_err(|error| {
                 StorageError::Stopped(format!("cannot start thread {name}: {error}"))
             })?;
-        Ok(Self(thread))
+        Ok(Self {
+            #[cfg(feature = "test-hooks")]
+            name,
+            thread,
+        })
+    }
+
+    #[cfg(feature = "test-hooks")]
+    pub fn name(&self) -> &'static str {
+        self.name
+    }
+
+    /// Returns `None` once the worker has ended.
+    #[cfg(feature = "test-hooks")]
+    pub fn running_thread(&self) -> Option<std::thread::ThreadId> {
+        (!self.thread.is_finished()).then(|| self.thread.thread().id())
     }
 
     /// Waits for the thread to end, after it was told to stop.
     pub fn join(self) {
         // The panic was recorded and printed when it happened.
-        let _panicked = self.0.join();
+        let _panicked = self.thread.join();
     }
 }
 
@@ -97,9 +123,7 @@ pub(crate) fn run_isolated<T: Send>(
 ) -> std::io::Result<std::thread::Result<T>> {
     let run = || {
         if in_background {
-            // Applies to this thread only. If it fails, the work runs at normal priority, which is harmless while CPUs
-            // are idle.
-            let _ignored = rustix::process::nice(NICENESS);
+            long_work::lower_priority(NICENESS);
             long_work::begin_background_work();
         }
         run()
@@ -110,12 +134,23 @@ pub(crate) fn run_isolated<T: Send>(
     })
 }
 
+/// Returns a selector that waits for a message without taking it. The message thus stays in its queue until its job has
+/// begun, and a test that waits for the workers finds it in one of the two places.
+pub(crate) fn watch_queue<T>(queue: &Receiver<T>) -> Select<'_> {
+    let mut messages = Select::new();
+    messages.recv(queue);
+    messages
+}
+
 /// Wakes threads that poll for work at intervals, and stops them.
 #[derive(Default)]
 pub(crate) struct WorkerSignal {
     generation: Mutex<u64>,
     notified: Condvar,
     stopped: AtomicBool,
+    /// The generation at which each worker has last begun to poll.
+    #[cfg(feature = "test-hooks")]
+    polled: Mutex<foldhash::HashMap<std::thread::ThreadId, u64>>,
 }
 
 impl WorkerSignal {
@@ -134,10 +169,27 @@ impl WorkerSignal {
         self.stopped.load(Ordering::Acquire)
     }
 
-    /// The number of notifications so far. To avoid missing one, read this before polling for work and pass it to
-    /// `wait`.
+    /// The number of notifications so far.
     pub fn generation(&self) -> u64 {
         *self.generation.lock()
+    }
+
+    /// Returns the generation. To avoid missing a notification, a worker calls this within its job, before it polls for
+    /// work, and passes the result to `wait`.
+    pub fn begin_poll(&self) -> u64 {
+        let generation = self.generation();
+        #[cfg(feature = "test-hooks")]
+        self.polled
+            .lock()
+            .insert(std::thread::current().id(), generation);
+        generation
+    }
+
+    /// Returns true if a worker has not begun to poll since its start, or since the last notification.
+    #[cfg(feature = "test-hooks")]
+    pub fn has_news_for(&self, worker: std::thread::ThreadId) -> bool {
+        let generation = self.generation();
+        self.polled.lock().get(&worker) != Some(&generation)
     }
 
     /// Waits until the notification count exceeds `generation`, or for `timeout`.

@@ -151,8 +151,7 @@ pub(crate) fn create_backup(
     manifest.validate()?;
     let backup = StoredBackup::new(manifest, layout);
 
-    // If this fails, copying gets its normal share of CPU time, which is harmless.
-    let _ignored = rustix::process::nice(NICENESS);
+    storage::long_work::lower_priority(NICENESS);
     let result = store_backup(command, &id, &backup, store);
 
     if result.is_err() && layout == BackupLayout::Flat {

@@ -33,7 +33,7 @@ pub struct CompactCommand {
         requires = "db"
     )]
     policy: Option<String>,
-    /// Wait until the compaction is complete
+    /// Wait until the compaction is complete, and the replaced files that nobody reads are removed
     #[arg(long)]
     wait: bool,
     /// Print the node's response as JSON

@@ -9,7 +9,7 @@ use process_tests::clock::FakeClock;
 use process_tests::random::{SeededRng, seed};
 use process_tests::{Client, wait};
 
-use super::{DAY_NS, HOUR_NS, TIMEOUT, backfill, create_database, sandbox};
+use super::{DAY_NS, HOUR_NS, backfill, create_database, sandbox};
 
 const DAYS: i64 = 100;
 const HOLD_HOURS: i64 = 5 * 24;
@@ -266,7 +266,7 @@ impl Household {
     /// Waits until each query has made its last run that is due by an hour.
     fn wait_for_runs(&self, client: &Client, hour: i64) {
         let now = Timestamp::from_nanosecond((self.origin_ns + hour * HOUR_NS).into()).unwrap();
-        wait::eventually(TIMEOUT, || {
+        wait::eventually(|| {
             let list = client.get("/api/v1/continuous_queries").json();
             let queries = list["continuous_queries"].as_array().unwrap();
             assert_eq!(queries.len(), QUERIES.len());

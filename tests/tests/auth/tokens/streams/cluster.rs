@@ -9,8 +9,7 @@ use serde_json::json;
 
 use super::expiry::{DAY_SECONDS, make_disk_low, set_duration};
 use super::{
-    Destination, TIMEOUT, create_stream, rows, wait_for_lag, wait_for_stream, wait_until_sent,
-    write,
+    Destination, create_stream, rows, wait_for_lag, wait_for_stream, wait_until_sent, write,
 };
 use crate::tokens::Caller;
 
@@ -28,7 +27,6 @@ fn caller(cluster: &Cluster, index: usize) -> Caller {
 #[test]
 fn point_of_a_member_that_restarts_with_a_slow_clock_and_without_its_replicator_is_sent() {
     let mut cluster = Cluster::new(3);
-    cluster.avoid_elections();
     let nodes = cluster.nodes.iter_mut();
     let clocks: Vec<_> = nodes
         .map(|node| FakeClock::install(&mut node.sandbox))
@@ -53,7 +51,7 @@ fn point_of_a_member_that_restarts_with_a_slow_clock_and_without_its_replicator_
 
 #[test]
 fn stream_without_a_leader_shows_the_reason_and_its_lag_until_there_is_one() {
-    let mut cluster = start(Cluster::new(2));
+    let mut cluster = start(Cluster::new(2).with_elections());
     let source = &caller(&cluster, 0);
     let far = Destination::start();
     let path = create_stream(source, &far.proxy.url(), json!({}));
@@ -74,13 +72,13 @@ fn stream_without_a_leader_shows_the_reason_and_its_lag_until_there_is_one() {
 
 #[test]
 fn member_with_a_low_disk_and_no_leader_counts_expired_points_and_removes_them() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     cluster.set("flush", "interval_secs", "1");
     let clock = FakeClock::install(&mut cluster.nodes[0].sandbox);
     make_disk_low(&mut cluster.nodes[0].sandbox);
     let mut cluster = start(cluster);
     let wait_for_files = |cluster: &Cluster, count: usize| {
-        wait::until(&format!("{count} data files"), TIMEOUT, || {
+        wait::until(&format!("{count} data files"), || {
             (cluster.nodes[0].sandbox.data_files(".parquet").len() == count).then_some(())
         });
     };
@@ -102,7 +100,7 @@ fn member_with_a_low_disk_and_no_leader_counts_expired_points_and_removes_them()
 
 #[test]
 fn former_member_that_runs_alone_gives_up_expired_points_after_their_maximum_age() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     cluster.set("retention", "interval", "\"500ms\"");
     cluster.set("flush", "interval_secs", "1");
     let clock = FakeClock::install(&mut cluster.nodes[0].sandbox);
@@ -114,7 +112,7 @@ fn former_member_that_runs_alone_gives_up_expired_points_after_their_maximum_age
     set_duration(&source, "1h");
     let path = create_stream(&source, &far.proxy.url(), json!({ "maxAgeSeconds": 60 }));
     write(&source, "m,host=a v=1\nm,host=b v=1");
-    wait::until("the points are in a file", TIMEOUT, || {
+    wait::until("the points are in a file", || {
         cluster.nodes[0].sandbox.data_files(".parquet").pop()
     });
 
@@ -123,7 +121,7 @@ fn former_member_that_runs_alone_gives_up_expired_points_after_their_maximum_age
     cluster.nodes[0].run_standalone(|node| {
         let source = Caller::new(node.client(), "any");
         wait_for_stream(&source, &path, "expiredPoints", |count| count == 2);
-        wait::until("the files are removed", TIMEOUT, || {
+        wait::until("the files are removed", || {
             node.sandbox.data_files(".parquet").is_empty().then_some(())
         });
     });
@@ -143,19 +141,17 @@ fn wait_until_alone_and_a_year_ahead(node: &ClusterNode) {
         Duration::from_millis(local["last_heartbeat"].as_u64().unwrap())
     };
 
-    let since = wait::eventually(TIMEOUT, time_alone);
+    let since = wait::eventually(time_alone);
     let lead = since.saturating_sub(UNIX_EPOCH.elapsed().unwrap());
     assert!(lead.as_secs().cast_signed() > 364 * DAY_SECONDS, "{lead:?}");
 
     // Nothing shows that it has reported that time and asked for the database's state. It does both twice a second.
-    wait::eventually(TIMEOUT, || {
-        assert!(time_alone() > since + Duration::from_secs(4))
-    });
+    wait::eventually(|| assert!(time_alone() > since + Duration::from_secs(4)));
 }
 
 #[test]
 fn member_that_once_ran_a_year_ahead_without_a_majority_does_not_win_over_later_writes() {
-    let mut cluster = Cluster::new(2);
+    let mut cluster = Cluster::new(2).with_elections();
     let clock = FakeClock::install(&mut cluster.nodes[0].sandbox);
     let mut cluster = start(cluster);
     let far = Destination::start();
@@ -180,7 +176,7 @@ fn member_that_once_ran_a_year_ahead_without_a_majority_does_not_win_over_later_
     cluster.wait_for_leader();
 
     let later = json!([["1970-01-01T00:00:00Z", 1]]);
-    wait::until("the later value has won", TIMEOUT, || {
+    wait::until("the later value has won", || {
         (rows(&caller(&cluster, 0), "SELECT v FROM m") == later).then_some(())
     });
     far.wait_for("SELECT v FROM m", &later);

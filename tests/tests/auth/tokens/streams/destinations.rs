@@ -12,7 +12,7 @@ use process_tests::influxdb::InfluxDb;
 use process_tests::wait;
 use serde_json::{Value, json};
 
-use super::{Destination, TIMEOUT, create_stream, wait_for_stream, wait_until_sent, write};
+use super::{Destination, create_stream, wait_for_stream, wait_until_sent, write};
 use crate::tokens::{secured, set_up, text};
 
 /// A status and a body.
@@ -118,7 +118,7 @@ fn destination_that_refuses_empty_writes_in_unknown_words_shows_no_error_once_it
     // An idle stream probes once a minute.
     let earlier_probes = probes.load(Ordering::Relaxed);
     clock.set(60);
-    wait::until("the idle stream has probed", 2 * TIMEOUT, || {
+    wait::until("the idle stream has probed", || {
         (probes.load(Ordering::Relaxed) > earlier_probes).then_some(())
     });
     let has_error = || source.get(&path)["latestErrorMessage"].is_string();

@@ -1,14 +1,12 @@
 //! Streams with wrong clocks, changed policies and points that expire.
 
-use std::process::Command;
-
 use process_tests::clock::FakeClock;
-use process_tests::{Node, Sandbox, wait};
+use process_tests::{Node, Sandbox, environment, wait};
 use serde_json::{Value, json};
 
 use super::{
-    DAY_NS, Destination, TIMEOUT, create_stream, metric, restart, rows, wait_for_lag,
-    wait_for_stream, wait_until_sent, write,
+    DAY_NS, Destination, create_stream, metric, restart, rows, wait_for_lag, wait_for_stream,
+    wait_until_sent, write,
 };
 use crate::tokens::{Caller, OPERATOR, secured, set_up};
 
@@ -85,7 +83,7 @@ impl Outage {
     }
 
     fn wait_until_files_are_removed(&self) {
-        wait::until("the files are removed", TIMEOUT, || {
+        wait::until("the files are removed", || {
             self.sandbox.data_files(".parquet").is_empty().then_some(())
         });
     }
@@ -93,7 +91,7 @@ impl Outage {
 
 /// Writes go on, but less than twice the required space is free.
 pub(super) fn make_disk_low(sandbox: &mut Sandbox) {
-    let mut df = Command::new("df");
+    let mut df = environment::command("df");
     let output = df
         .args(["-m", "--output=avail"])
         .arg(sandbox.path())
@@ -168,7 +166,7 @@ fn suspect_clock_gives_up_no_point() {
     let outage = Outage::start(secured(), json!({ "maxAgeSeconds": 60 }));
     let outage = outage.restart_at(365 * DAY_SECONDS);
     let (requests, _) = outage.far.proxy.counts();
-    wait::until("the stream has tried again", TIMEOUT, || {
+    wait::until("the stream has tried again", || {
         (outage.far.proxy.counts().0 > requests).then_some(())
     });
 
@@ -226,7 +224,7 @@ fn lag_is_shown_after_a_wrong_clock_was_corrected() {
     wait_until_sent(&source, &path);
 
     clock.set(0);
-    wait::until("the point lies in the future", TIMEOUT, || {
+    wait::until("the point lies in the future", || {
         rows(&source, "SELECT v FROM m WHERE time > now()")
             .is_array()
             .then_some(())

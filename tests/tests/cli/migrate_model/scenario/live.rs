@@ -2,7 +2,7 @@
 //! the current time. On the old server, the database has a continuous query and a subscriber.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use process_tests::wait;
 
@@ -17,7 +17,6 @@ use crate::migrate_model::state::Values;
 const DATABASE: &str = "live";
 const ROLLUP_POLICY: &str = "rollup";
 const SECOND: i64 = 1_000_000_000;
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 fn now() -> i64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
@@ -30,7 +29,7 @@ pub fn current_second() -> i64 {
 
 pub fn wait_for_next_second() {
     let second = current_second();
-    wait::until("the next second", Duration::from_secs(10), || {
+    wait::until("the next second", || {
         (current_second() > second).then_some(())
     });
 }
@@ -102,7 +101,7 @@ impl Scenario {
         let line = event.points[0].to_string();
         self.overlap_times.push(event.points[0].time);
         self.apply_new(Change::Write(event));
-        wait::until(&format!("the delivery of {line}"), DELIVERY_TIMEOUT, || {
+        wait::until(&format!("the delivery of {line}"), || {
             (self.subscriber.lines_from_nodes().contains(&line)).then_some(())
         });
     }

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use flate2::read::MultiGzDecoder;
-use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::wait;
 use serde_json::Value;
 
@@ -84,7 +83,7 @@ impl Scenario {
     /// A killed run's last request may still drop a database between two of the queries.
     fn read_node(&self, node: usize) -> Values {
         let session = self.target.session(node);
-        wait::until("the values of the node", RECOVERY_TIMEOUT, || {
+        wait::until("the values of the node", || {
             Schema::try_read(session)
                 .ok()?
                 .try_read_values(session)

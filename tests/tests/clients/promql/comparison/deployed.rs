@@ -112,7 +112,7 @@ fn scrape(cluster: &Cluster) -> Vec<(Labels, f64)> {
 
 /// Scrapes a busy cluster, and keeps the metrics that `expressions` mention.
 fn record_metrics(start: u64, expressions: &str) -> Vec<Series> {
-    let cluster = Cluster::new(2).start_all();
+    let cluster = Cluster::start(2);
     let client = cluster.client(0);
     client.run("CREATE DATABASE busy");
 

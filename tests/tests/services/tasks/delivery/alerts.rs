@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use process_tests::{Client, Node, Sandbox, wait};
 use serde_json::{Value, json};
 
-use super::{Answer, Api, Inbox, RARELY, TIMEOUT, allowing, store_webhook, text};
+use super::{Answer, Api, Inbox, RARELY, allowing, store_webhook, text};
 
 /// 2026-01-01T00:00:00Z, which is minute 0.
 const START_S: i64 = 1_767_225_600;
@@ -205,7 +205,7 @@ impl Site {
     fn wait_for_more_runs(&self, task: &str) {
         for _ in 0..2 {
             let completed = self.api().get(task)["latestCompleted"].take();
-            wait::until("a further run", TIMEOUT, || {
+            wait::until("a further run", || {
                 (self.api().get(task)["latestCompleted"] != completed).then_some(())
             });
         }

@@ -8,8 +8,6 @@ use std::time::Instant;
 use process_tests::wait;
 use serde_json::json;
 
-use super::TIMEOUT;
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Answer {
     Status(u16),
@@ -84,7 +82,7 @@ impl Inbox {
     }
 
     pub fn wait_for(&self, count: usize) -> Vec<String> {
-        wait::until(&format!("{count} requests"), TIMEOUT, || {
+        wait::until(&format!("{count} requests"), || {
             Some(self.bodies()).filter(|bodies| bodies.len() >= count)
         })
     }

@@ -6,9 +6,7 @@ use serde_json::{Value, json};
 
 use super::super::ADMIN;
 use super::super::rights::token;
-use super::{
-    Api, Inbox, RARELY, TASKS, TIMEOUT, allowing, log, post, retry_now, rows, script, text,
-};
+use super::{Api, Inbox, RARELY, TASKS, allowing, log, post, retry_now, rows, script, text};
 
 const NO_ROWS: &str = "array.from(rows: [{n: 1}]) |> filter(fn: (r) => r.n > 1)";
 
@@ -46,7 +44,7 @@ fn forbidden_origin_without_rows_fails_a_requested_run_and_only_warns_in_a_sched
         post(&format!("{}/hunter", other.url), "r.n")
     );
     let task = api.create(&script("every: 1s", &body));
-    let second_run = wait::until("two runs", TIMEOUT, || {
+    let second_run = wait::until("two runs", || {
         let runs = api.get(&format!("{task}/runs"));
         runs["runs"].get(1).cloned()
     });
@@ -80,7 +78,7 @@ fn origin_is_hidden_from_a_token_that_cannot_send_and_masked_if_it_is_a_secret()
     let body =
         format!(r#"{NO_ROWS} |> slack.endpoint(url: secrets.get(key: "url"))(mapFn: (r) => r)()"#);
     let task = admin.create(&script("every: 1s", &body));
-    let warning = wait::until("the warning", TIMEOUT, || {
+    let warning = wait::until("the warning", || {
         admin.get(&task)["lastRunWarning"]
             .as_str()
             .map(String::from)
@@ -128,7 +126,7 @@ fn alert_for_a_forbidden_origin_is_retried_until_it_is_allowed_or_too_late() {
     assert_eq!(api.get(&tasks[1])["undeliveredRequests"], Value::Null);
 
     set_clock(noon + 3700);
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         retry_now(api, &tasks[1]);
         let task = api.get(&tasks[1]);
         assert!(

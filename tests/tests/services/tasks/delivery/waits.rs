@@ -5,7 +5,7 @@ use std::time::Duration;
 use process_tests::clock::{FakeClock, second_ahead};
 use process_tests::wait;
 
-use super::{Api, Inbox, TIMEOUT, allowing, cluster_allowing, post, script, text};
+use super::{Api, Inbox, allowing, cluster_allowing, post, script, text};
 
 const LAST_VALUE: &str = r#"from(bucket: "d") |> range(start: -1d) |> filter(fn: (r) => r._measurement == "oven") |> last()
     |> schema.fieldsAsCols()"#;
@@ -35,7 +35,7 @@ fn completed(api: Api<'_>, task: &str) -> String {
 
 /// Waits until a task has stored a run for a later time.
 fn wait_for_run_after(api: Api<'_>, task: &str, time: &str) -> String {
-    wait::until("a later run", TIMEOUT, || {
+    wait::until("a later run", || {
         Some(completed(api, task)).filter(|completed| completed.as_str() > time)
     })
 }
@@ -43,9 +43,7 @@ fn wait_for_run_after(api: Api<'_>, task: &str, time: &str) -> String {
 #[test]
 fn rule_tells_a_change_that_only_the_repeat_of_its_check_has_found() {
     let inbox = Inbox::accepting();
-    let mut cluster = cluster_allowing(&inbox);
-    cluster.avoid_elections();
-    let mut cluster = cluster.start_all();
+    let mut cluster = cluster_allowing(&inbox).start_all();
     cluster.create_database("d");
     cluster.create_database("_monitoring");
     let leader = cluster.leader();
@@ -55,7 +53,7 @@ fn rule_tells_a_change_that_only_the_repeat_of_its_check_has_found() {
     client.write("d", "oven v=10");
     let check = api.create(&check("every: 1s", LAST_VALUE, "r.v > 90.0"));
     let rule = api.create(&rule("every: 1s", &inbox));
-    wait::until("the first status", TIMEOUT, || {
+    wait::until("the first status", || {
         client.rows("_monitoring", "SELECT v FROM statuses").pop()
     });
 
@@ -112,7 +110,7 @@ fn missed_runs_of_checks_senders_and_alerts_wait_for_the_agents_after_a_start() 
     clock.pass(minute(35));
     let node = sandbox.start();
     let api = Api(node.client(), "");
-    let caught_up = wait::until("a plain task catches up", TIMEOUT, || {
+    let caught_up = wait::until("a plain task catches up", || {
         Some(completed(api, &plain)).filter(|time| time.ends_with(":30:00Z"))
     });
     for task in &waiting {

@@ -20,8 +20,7 @@ pub fn spawn<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> tas
     crate::huge_pages::resume_huge_pages();
     let runtime = Handle::current();
     let run = move || {
-        // On Linux, each thread has its own priority. If the call is refused, the query keeps its normal share.
-        let _result = rustix::process::nice(NICE);
+        storage::long_work::lower_priority(NICE);
         storage::long_work::begin();
         let _entered = runtime.enter();
         run()
@@ -50,7 +49,7 @@ mod tests {
     const MAX_NICE: i32 = 19;
 
     #[tokio::test]
-    async fn query_thread_has_lower_priority_and_its_panic_is_reported() {
+    async fn query_thread_has_lower_priority_and_its_panic_is_reported_measured() {
         let priority = || rustix::process::getpriority_process(None).unwrap();
         let before = priority();
         let read_priorities = move || (priority(), std::thread::spawn(priority).join().unwrap());

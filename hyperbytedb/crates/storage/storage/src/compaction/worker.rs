@@ -32,9 +32,18 @@ const PURGE_POLL_INTERVAL: Duration = Duration::from_secs(10);
 pub(crate) fn compaction_loop(state: &EngineState) {
     let signal = &state.compaction.signal;
     while !signal.is_stopped() {
-        let generation = signal.generation();
+        let generation = compact_until_none_is_due(state);
+        signal.wait(generation, idle_time(state));
+    }
+}
+
+/// Returns the signal's generation from before the search that has found nothing.
+fn compact_until_none_is_due(state: &EngineState) -> u64 {
+    let _job = state.worker_gate.begin_job();
+    loop {
+        let generation = state.compaction.signal.begin_poll();
         if !run_due_compactions(state) {
-            signal.wait(generation, idle_time(state));
+            return generation;
         }
     }
 }

@@ -270,6 +270,7 @@ pub(crate) fn watch_tables(
 /// Updates the series index after deletes, until the engine stops. The next startup finishes any pending cleanups.
 pub(crate) fn delete_cleanup_loop(state: &EngineState, deletes: &Receiver<Option<PendingDelete>>) {
     while let Ok(Some(pending)) = deletes.recv() {
+        let _job = state.worker_gate.begin_job();
         if state.deletes.is_stopped() {
             return;
         }

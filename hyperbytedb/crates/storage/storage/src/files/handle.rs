@@ -18,6 +18,8 @@ pub type PurgeQueue = Sender<PurgeMessage>;
 #[derive(Debug)]
 pub enum PurgeMessage {
     File(Box<FileEntry>),
+    /// The purger drops this once it is done with all earlier messages.
+    Barrier(Sender<()>),
     Stop,
 }
 

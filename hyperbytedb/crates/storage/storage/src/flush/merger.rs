@@ -4,13 +4,14 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, Select};
+use crossbeam_channel::Receiver;
 
 use crate::flush::helper_thread::run_on_helper_thread;
 use crate::memtable::merge_runs;
 use crate::memtable::run::SortedRun;
 use crate::state::EngineState;
 use crate::table::Table;
+use crate::worker::watch_queue;
 
 /// How long the helper thread waits for another request before it ends.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -18,10 +19,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Merges the runs of tables on request, until it receives `None`.
 pub(crate) fn merge_loop(state: &EngineState, tables: &Receiver<Option<Arc<Table>>>) {
     loop {
-        // Waits for a request without taking it.
-        let mut requests = Select::new();
-        requests.recv(tables);
-        requests.ready();
+        watch_queue(tables).ready();
         if run_on_helper_thread("memtable-merge", || merge_until_idle(state, tables)).is_break() {
             return;
         }
@@ -30,13 +28,17 @@ pub(crate) fn merge_loop(state: &EngineState, tables: &Receiver<Option<Arc<Table
 
 /// Serves requests until there is a pause, or breaks if the worker must stop.
 fn merge_until_idle(state: &EngineState, tables: &Receiver<Option<Arc<Table>>>) -> ControlFlow<()> {
-    loop {
-        match tables.recv_timeout(IDLE_TIMEOUT) {
-            Ok(Some(table)) => merge_table(state, &table),
-            Err(RecvTimeoutError::Timeout) => return ControlFlow::Continue(()),
-            Ok(None) | Err(RecvTimeoutError::Disconnected) => return ControlFlow::Break(()),
+    let mut requests = watch_queue(tables);
+    while requests.ready_timeout(IDLE_TIMEOUT).is_ok() {
+        let _job = state.worker_gate.begin_job();
+        for request in tables.try_iter() {
+            let Some(table) = request else {
+                return ControlFlow::Break(());
+            };
+            merge_table(state, &table);
         }
     }
+    ControlFlow::Continue(())
 }
 
 /// Merges the runs of a table until no tier is full.

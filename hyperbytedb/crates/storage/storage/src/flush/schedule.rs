@@ -34,6 +34,13 @@ pub(crate) fn flush_if_due(state: &EngineState) -> Result<()> {
     run_on_helper_thread("flush", || flush_all(state))
 }
 
+/// Returns true if a flush is due, and would not repeat one that has failed.
+#[cfg(feature = "test-hooks")]
+pub(crate) fn is_first_attempt_due(state: &EngineState) -> bool {
+    !state.flush.has_failed.load(Ordering::Relaxed)
+        && is_due(state, &mut state.flush.tiny_table_count.lock())
+}
+
 fn is_due(state: &EngineState, count: &mut Option<TinyTableCount>) -> bool {
     let oldest = *state.flush.oldest_unflushed.lock();
     let overdue = oldest.filter(|time| state.elapsed_since(*time) >= state.config.flush_age);

@@ -15,22 +15,27 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 /// Runs flushes when memory is full, points are old, a flush is requested, or the last one has failed.
 pub(crate) fn flush_loop(state: &EngineState) {
     loop {
+        let mut request = state.flush.request.lock();
+        if !request.requested && !request.stop {
+            state.flush.wakeup.wait_for(&mut request, POLL_INTERVAL);
+        }
+        drop(request);
+
+        let job = state.worker_gate.begin_job();
         let is_requested = {
             let mut request = state.flush.request.lock();
-            if !request.requested && !request.stop {
-                state.flush.wakeup.wait_for(&mut request, POLL_INTERVAL);
-            }
             if request.stop {
                 return;
             }
             std::mem::take(&mut request.requested)
         };
-
         let result = if is_requested {
             run_on_helper_thread("flush", || flush_all(state))
         } else {
             flush_if_due(state)
         };
+        drop(job);
+
         if let Err(error) = result {
             tracing::error!(%error, "flush failed; the points stay in memory and in the WAL");
             let mut request = state.flush.request.lock();

@@ -26,7 +26,8 @@ pub(crate) fn retention_loop(state: &EngineState) {
         RemovalScope::Deleted
     };
     while !signal.is_stopped() {
-        let generation = signal.generation();
+        let job = state.worker_gate.begin_job();
+        let generation = signal.begin_poll();
         let mut interval = state.config.retention.interval;
         // Runs even if nothing can expire, because the next start needs a recent clock reading to compare with.
         state.check_clock();
@@ -44,6 +45,8 @@ pub(crate) fn retention_loop(state: &EngineState) {
         if !state.inventory.orphans.lock().copies.is_empty() {
             interval = interval.min(ORPHAN_CHECK_INTERVAL);
         }
+        drop(job);
+
         let now_ns = state.clock.now_ns();
         let remaining_ns = expired
             .next_expiry_ns

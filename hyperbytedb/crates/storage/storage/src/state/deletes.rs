@@ -131,6 +131,12 @@ impl DeleteQueue {
         let _ignored = delete.reply.send(());
     }
 
+    /// Returns true if a delete awaits its cleanup.
+    #[cfg(feature = "test-hooks")]
+    pub fn has_pending(&self) -> bool {
+        !self.pending.lock().is_empty()
+    }
+
     /// Waits until all earlier deletes are cleaned up, or until `timeout` has passed.
     pub fn wait(&self, timeout: Duration) {
         let deadline = Instant::now() + timeout;

@@ -59,6 +59,12 @@ impl FlushState {
         self.wakeup.notify_all();
     }
 
+    /// Returns true if the flush thread has yet to take a request.
+    #[cfg(feature = "test-hooks")]
+    pub fn is_requested(&self) -> bool {
+        self.request.lock().requested
+    }
+
     /// Keeps the next flush from being postponed. Call it under the `positions` lock, or before writes begin.
     pub fn forbid_postponing(&self) {
         self.is_awaited.store(true, Ordering::Relaxed);

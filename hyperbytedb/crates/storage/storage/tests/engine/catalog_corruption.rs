@@ -12,7 +12,7 @@ use crate::common::{
     ManualClocks, VisibleValues, batch, delete, float, host_predicate, list_files_recursively,
     open, visible_values, write,
 };
-use crate::trees::copy_tree;
+use crate::trees::{copy_running, copy_tree};
 
 const DAY: i64 = 86_400_000_000_000;
 const DAYS: i64 = 6;
@@ -39,12 +39,16 @@ fn killed_node() -> KilledNode {
         write(&engine, batch("m", &hosts));
         if day == DAYS / 2 {
             delete(&engine, "m", &host_predicate("gone"), TimeSpan::ALL).unwrap();
-            copy_tree(&directory.path().join("meta"), earlier_catalog.path());
+            copy_running(
+                &engine,
+                &directory.path().join("meta"),
+                earlier_catalog.path(),
+            );
         }
         engine.flush().unwrap();
     }
     let crash_image = tempfile::tempdir().unwrap();
-    copy_tree(directory.path(), crash_image.path());
+    copy_running(&engine, directory.path(), crash_image.path());
     KilledNode {
         points: visible_values(&engine, "m"),
         directory: crash_image,

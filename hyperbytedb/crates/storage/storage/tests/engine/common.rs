@@ -21,18 +21,6 @@ use storage::{
 /// has not ended.
 pub const CURRENT_SLOT_START: i64 = 19_672 * points::calendar::DAY_NS;
 
-/// Waits until a condition holds.
-pub fn wait_until(description: &str, condition: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while !condition() {
-        assert!(
-            Instant::now() < deadline,
-            "timed out after 30 s waiting until: {description}"
-        );
-        std::thread::yield_now();
-    }
-}
-
 /// All files below a directory, except summaries, which appear in the background.
 pub fn list_files_recursively(directory: &Path) -> BTreeSet<PathBuf> {
     let mut files = BTreeSet::new();

@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use crate::common::{
     CURRENT_SLOT_START, Value, batch, delete, float, host_predicate, list_files_recursively, open,
-    table, visible_values, wait_until, write,
+    table, visible_values, write,
 };
 use storage::{CompactionConfig, Engine, EngineConfig, TimeSpan};
+use test_support::wait;
 
 const HOUR: i64 = 3_600_000_000_000;
 const DAY: i64 = 24 * HOUR;
@@ -76,7 +77,7 @@ fn reader_retains_its_files_during_compaction() {
     assert_eq!(list_files_recursively(&data).len(), count + 2);
     assert_eq!(row_count(), before);
     drop(view);
-    wait_until("the old files are gone", || {
+    wait::until_true("the old files are gone", || {
         list_files_recursively(&data).len() == 2
     });
 }
@@ -112,7 +113,7 @@ fn compaction_runs_automatically_during_writes() {
     let before = visible_values(&engine, "m");
     // Compaction merges sixteen files of similar size into one, and then four such results into one, so only a few
     // files remain for each day.
-    wait_until("files are compacted", || file_count(&engine) <= 3 * 8);
+    wait::until_true("files are compacted", || file_count(&engine) <= 3 * 8);
     assert_eq!(visible_values(&engine, "m"), before);
     assert!(engine.panicked_workers().is_empty());
 }

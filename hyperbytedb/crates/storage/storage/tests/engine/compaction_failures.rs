@@ -9,11 +9,11 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use storage::faults::FaultInjector;
 use storage::{Engine, EngineConfig, Environment, MonotonicClock};
+use test_support::wait;
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
-    CURRENT_SLOT_START, ManualMonotonicClock, batch, float, manual_clock, visible_values,
-    wait_until, write,
+    CURRENT_SLOT_START, ManualMonotonicClock, batch, float, manual_clock, visible_values, write,
 };
 
 const HOUR: i64 = 3_600_000_000_000;
@@ -169,7 +169,7 @@ fn panic_fails_only_one_compaction() {
     node.engine.compact(None).unwrap();
     assert_eq!(node.files_per_day("m"), [1, 1]);
     let data = directory.path().join("data");
-    wait_until("the old files are gone", || {
+    wait::until_true("the old files are gone", || {
         crate::common::list_files_recursively(&data).len() == 2
     });
 }
@@ -233,7 +233,7 @@ fn compaction_respects_rate_limit() {
             node.engine.compact(None).unwrap();
             done.store(true, Ordering::SeqCst);
         });
-        wait_until("a compaction runs", || {
+        wait::until_true("a compaction runs", || {
             node.engine.status().running_compactions == 1
         });
         // At one byte per second, tens of kilobytes take hours.
@@ -241,7 +241,7 @@ fn compaction_respects_rate_limit() {
             std::thread::yield_now();
             assert!(!done.load(Ordering::SeqCst));
         }
-        wait_until("all files are compacted", || {
+        wait::until_true("all files are compacted", || {
             node.monotonic.advance(Duration::from_secs(600));
             done.load(Ordering::SeqCst)
         });

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{Value, batch, delete, list_files_recursively, table, visible_values, write};
-use crate::trees::copy_tree;
+use crate::trees::{copy_running, copy_tree};
 
 const DAY: i64 = 86_400_000_000_000;
 
@@ -61,6 +61,12 @@ fn files_of(directory: &TempDir, measurement: &str) -> Vec<PathBuf> {
 fn archive(directory: &TempDir) -> TempDir {
     let archive = tempfile::tempdir().unwrap();
     copy_tree(directory.path(), archive.path());
+    archive
+}
+
+fn archive_running(engine: &Engine, directory: &TempDir) -> TempDir {
+    let archive = tempfile::tempdir().unwrap();
+    copy_running(engine, directory.path(), archive.path());
     archive
 }
 
@@ -160,7 +166,7 @@ fn rebuild_with_an_intact_catalog_brings_back_nothing_that_was_dropped() {
 fn rebuild_takes_in_a_measurement_that_is_newer_than_the_catalog_and_the_wal() {
     let (directory, engine) = new_node();
     flush_value(&engine, "m", 1, 1);
-    let copy = archive(&directory);
+    let copy = archive_running(&engine, &directory);
     flush_value(&engine, "m", 2, 2);
     flush_value(&engine, "new", 1, 3);
     engine.compact(None).unwrap();
@@ -237,7 +243,7 @@ fn archive_over_a_later_state_is_refused_unchanged_and_a_rebuild_keeps_both_time
     for is_restarted in [false, true] {
         let (directory, mut engine) = new_node();
         write_value(&engine, "m", 1, 1);
-        let archive = archive(&directory);
+        let archive = archive_running(&engine, &directory);
         if is_restarted {
             drop(engine);
             engine = start(&directory);

@@ -9,11 +9,10 @@ use storage::backup::recover;
 use storage::{Engine, EngineConfig, SeriesPredicate, StorageError, TimeSpan};
 use tempfile::TempDir;
 use test_support::random::SeededRng;
+use test_support::wait;
 
 use crate::change_helpers::ApplyChanges;
-use crate::common::{
-    Value, batch, delete, list_files_recursively, table, visible_values, wait_until, write,
-};
+use crate::common::{Value, batch, delete, list_files_recursively, table, visible_values, write};
 
 /// A node with the database `db`, which compacts only on request.
 pub struct Home {
@@ -54,7 +53,7 @@ impl Home {
     /// Leaves one file of `m`.
     pub fn compact(&self, engine: &Engine) -> PathBuf {
         engine.compact(None).unwrap();
-        wait_until("the replaced files are gone", || self.files("m").len() == 1);
+        wait::until_true("the replaced files are gone", || self.files("m").len() == 1);
         self.files("m").remove(0)
     }
 

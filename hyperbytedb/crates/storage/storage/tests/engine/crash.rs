@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
     ManualClocks, Point, Value, batch, block_on, delete, list_files_recursively, manual_clock,
-    table, visible_values, visible_values_in, wait_until, write_from,
+    table, visible_values, visible_values_in, write_from,
 };
 use points::{Batch, TagSet, Values};
 use storage::faults::FaultInjector;
@@ -20,6 +20,7 @@ use storage::{
     Engine, EngineConfig, Environment, PolicyChange, Result, SeriesPredicate, TableName, TimeSpan,
     WriteOrigin, WriteRequest,
 };
+use test_support::wait;
 
 /// Allows the given number of effects (disk operations), and fails all later ones.
 pub struct FailAfterEffects(pub AtomicI64);
@@ -240,7 +241,7 @@ pub fn check_disk_matches_catalog(engine: &Engine, directory: &Path) {
             .collect()
     };
     // Files whose points are all deleted may be removed meanwhile.
-    wait_until("the disk has the files of the catalog", || {
+    wait::until_true("the disk has the files of the catalog", || {
         let (orphans, files): (BTreeSet<_>, BTreeSet<_>) =
             list_files_recursively(&directory.join("data"))
                 .into_iter()
@@ -419,7 +420,7 @@ fn removal_of_a_file_is_synced_before_its_garbage_record_goes() {
     engine.flush().unwrap();
     engine.drop_database("db").unwrap();
 
-    wait_until("the record goes after a sync", || {
+    wait::until_true("the record goes after a sync", || {
         let mut effects = recorder.0.lock().clone();
         effects.dedup();
         effects

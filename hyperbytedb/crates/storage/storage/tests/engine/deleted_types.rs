@@ -9,11 +9,11 @@ use storage::{
     Engine, EngineConfig, FieldSelection, SeriesPredicate, TimeSpan, WriteOrigin, WriteRequest,
 };
 use test_support::random::{SeededRng, seed};
+use test_support::wait;
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
-    ManualClocks, Value, batch, block_on, delete, float, host_predicate, open, table, wait_until,
-    write,
+    ManualClocks, Value, batch, block_on, delete, float, host_predicate, open, table, write,
 };
 
 const SECOND: i64 = 1_000_000_000;
@@ -134,7 +134,7 @@ fn deleting_the_only_value_of_a_field_from_a_file_frees_its_type_long_before_the
     delete_host(&engine, "new");
     clocks.advance(31 * SECOND);
 
-    wait_until("the file is rewritten", || file_ids(&engine) != before);
+    wait::until_true("the file is rewritten", || file_ids(&engine) != before);
     assert!(is_accepted(&engine, "new", SECOND_MONDAY + 1, float(48.5)));
 }
 

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use storage::{Engine, EngineConfig, SeriesPredicate, TimeSpan, WriteOrigin, WriteRequest};
 use test_support::random::{SeededRng, seeds};
+use test_support::wait;
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
     ManualClocks, Value, VisibleValues, batch, block_on, delete, float, host_predicate,
-    list_files_recursively, open, visible_values, wait_until, write,
+    list_files_recursively, open, visible_values, write,
 };
 
 const MINUTE: i64 = 60_000_000_000;
@@ -40,11 +41,11 @@ fn deleted_days_are_removed_even_on_full_disk() {
     assert_eq!(list_files_recursively(&data).len(), 3);
     let all = &SeriesPredicate::All;
     delete(&engine, "m", all, TimeSpan::new(0, DAY - 1)).unwrap();
-    wait_until("a day is gone", || list_files_recursively(&data).len() == 2);
+    wait::until_true("a day is gone", || list_files_recursively(&data).len() == 2);
     // Neither delete covers the whole next day.
     delete(&engine, "m", all, TimeSpan::new(DAY, DAY + HOUR)).unwrap();
     delete(&engine, "m", all, TimeSpan::new(DAY + HOUR + 1, 3 * DAY)).unwrap();
-    wait_until("all files and their directories are gone", || {
+    wait::until_true("all files and their directories are gone", || {
         fs::read_dir(&data).unwrap().count() == 0
     });
 }

@@ -4,9 +4,10 @@ use std::time::{Duration, Instant};
 
 use points::Batch;
 use storage::TimeSpan;
+use test_support::wait;
 
 use crate::change_helpers::ApplyChanges;
-use crate::common::{batch, float, list_files_recursively, open, table, wait_until, write};
+use crate::common::{batch, float, list_files_recursively, open, table, write};
 
 const DAY: i64 = 86_400_000_000_000;
 
@@ -44,7 +45,7 @@ fn dropping_10000_files_is_fast_and_does_not_disturb_a_reader() {
         .sum();
     assert_eq!(rows, 100);
     drop(view);
-    wait_until("the files are gone", || {
+    wait::until_true("the files are gone", || {
         list_files_recursively(&data).is_empty()
     });
 }

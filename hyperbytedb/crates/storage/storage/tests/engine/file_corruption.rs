@@ -6,10 +6,11 @@ use std::path::PathBuf;
 
 use storage::{Engine, SeriesPredicate, StorageError, TimeSpan};
 use test_support::random::{SeededRng, seed_or};
+use test_support::wait;
 
 use crate::common::{
     batch, delete, float, host_predicate, list_files_recursively, open, table, visible_values,
-    visible_values_between, wait_until, write,
+    visible_values_between, write,
 };
 
 const DAY: i64 = 86_400_000_000_000;
@@ -50,11 +51,11 @@ fn corrupt_file_does_not_prevent_startup_and_can_be_deleted() {
     )
     .unwrap();
     let data = directory.path().join("data");
-    wait_until("the corrupt file is gone", || {
+    wait::until_true("the corrupt file is gone", || {
         list_files_recursively(&data).len() == 1
     });
     let series_count = || engine.with_schema(|schema| schema.series_count("db"));
-    wait_until("the series that it held is gone", || series_count() == 1);
+    wait::until_true("the series that it held is gone", || series_count() == 1);
     assert_eq!(visible_values(&engine, "m").len(), 1);
 }
 
@@ -236,7 +237,7 @@ fn corruption_survives_restarts_and_clears_only_when_the_file_is_intact() {
         // A repair in place keeps the inode, and some tools keep the modification time.
         let modified = fs::metadata(&path).unwrap().modified().unwrap();
         flip_bit(&path, 5_000);
-        wait_until("the file counts as intact", || {
+        wait::until_true("the file counts as intact", || {
             fs::File::open(&path)
                 .unwrap()
                 .set_modified(modified)

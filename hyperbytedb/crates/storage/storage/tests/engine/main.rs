@@ -67,4 +67,5 @@ mod streams;
 mod trees;
 mod wal_corruption;
 mod wal_log_ends;
+mod workers;
 mod write;

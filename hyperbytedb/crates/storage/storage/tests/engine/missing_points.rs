@@ -6,11 +6,11 @@ use storage::{
     Engine, MeasurementScope, RaftEntry, RaftEntryContent, SchemaChange, SeriesPredicate,
     StorageError, Version, WalId, WalPosition, WriteOrigin,
 };
+use test_support::wait;
 
 use crate::anti_entropy::{open_node, repair};
 use crate::common::{
-    batch, float, host_predicate, list_files_recursively, table, visible_values, wait_until,
-    write_from,
+    batch, float, host_predicate, list_files_recursively, table, visible_values, write_from,
 };
 
 const DAY_NS: i64 = 86_400_000_000_000;
@@ -124,7 +124,7 @@ fn file_that_is_put_back_is_used_without_the_points_deleted_meanwhile() {
     drop(engine);
     std::fs::write(&path, content).unwrap();
     let engine = open(directory.path());
-    wait_until("the file is back", || is_complete(&engine));
+    wait::until_true("the file is back", || is_complete(&engine));
     assert_eq!(visible_values(&engine, "m").len(), 2);
     drop(engine);
     assert_eq!(visible_values(&open(directory.path()), "m").len(), 2);

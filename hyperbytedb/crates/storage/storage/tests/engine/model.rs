@@ -32,12 +32,12 @@ use storage::{
 };
 use test_support::random::{SeededRng, seed_or};
 use test_support::setting::{self, env_number};
+use test_support::wait;
 
 use self::held_reads::HeldRead;
 use crate::change_helpers::{ApplyChanges, DeleteRequest};
 use crate::common::{
     ManualMonotonicClock, ManualWallClock, Value, batch, block_on, manual_clock, series_label,
-    wait_until,
 };
 
 const HOUR: i64 = 3_600_000_000_000;
@@ -645,7 +645,7 @@ impl<'a> ModelRun<'a> {
         }
         // The interruption may not have happened, or may not have ended.
         *self.faults.interruption.lock() = None;
-        wait_until("the interruption has ended", || {
+        wait::until_true("the interruption has ended", || {
             !self.faults.is_interrupted.load(Ordering::SeqCst)
         });
 

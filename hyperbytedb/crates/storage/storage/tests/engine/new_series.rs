@@ -28,7 +28,7 @@ impl FaultInjector for Pause {
         let is_flush = std::thread::current().name() == Some(FLUSH_THREAD);
         if is_flush && effect == "kv write" && self.is_armed.swap(false, Ordering::SeqCst) {
             self.reached.send(()).unwrap();
-            let _timed_out = self.resume.recv_timeout(std::time::Duration::from_secs(30));
+            let _timed_out = self.resume.recv_timeout(test_support::wait::DEADLINE);
         }
         Ok(())
     }

@@ -7,6 +7,7 @@
 mod absences;
 mod archives;
 mod disk;
+mod live_trees;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -10,6 +10,7 @@ use storage::{
     MeasurementScope, PolicyChange, Privilege, RaftEntry, RaftEntryContent, ReplicationConfig,
     Result, SchemaChange, SeriesPredicate, Subscription, Version,
 };
+use test_support::wait;
 
 use crate::common::{batch, float, manual_clock, visible_values, write};
 use crate::crash::FailAfterEffects;
@@ -411,13 +412,12 @@ fn applied_index_is_published_after_change_is_visible() {
                     .for_each(|entry| drop(engine.apply(entry)));
             });
             // The catalog contains the change, but the schema cannot change while this thread reads it.
-            while engine.last_applied().index < 4 {
-                std::thread::yield_now();
-            }
-            let deadline = std::time::Instant::now() + std::time::Duration::from_millis(100);
-            while std::time::Instant::now() < deadline {
-                assert!(*applied_index.borrow() < 4, "its database is not there yet");
-            }
+            wait::until_true("the change is in the catalog", || {
+                engine.last_applied().index >= 4
+            });
+            let is_announced = || (*applied_index.borrow() >= 4).then_some(());
+            let early = wait::within(std::time::Duration::from_millis(100), is_announced);
+            assert!(early.is_none(), "its database is not there yet");
         });
     });
     assert_eq!(*applied_index.borrow(), 4);

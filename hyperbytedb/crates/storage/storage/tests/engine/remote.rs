@@ -11,14 +11,18 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use storage::{Engine, EngineConfig, Environment, PendingBytes, RemoteStore, TimeSpan};
+use test_support::wait;
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
     Value, batch, delete, float, host_predicate, list_files_recursively, manual_clock, table,
-    visible_values, wait_until, write,
+    visible_values, write,
 };
 use crate::digests_after_deletes::digested_values;
 use crate::steps::{run_step, step_with};
+
+/// Well below the minute after which the engine repeats a download that has failed.
+const FIRST_DOWNLOAD_DEADLINE: std::time::Duration = std::time::Duration::from_secs(30);
 
 const DAY: i64 = 86_400_000_000_000;
 
@@ -112,7 +116,7 @@ fn evicted_files_are_read_from_bucket() {
         file.extension()
             .is_some_and(|extension| extension == "parquet")
     };
-    wait_until("nothing else is left", || {
+    wait::until_true("nothing else is left", || {
         list_files_recursively(&data).iter().all(is_parquet)
     });
 }
@@ -152,8 +156,8 @@ fn single_node_replaces_a_corrupt_or_missing_file_only_with_an_intact_object() {
     std::fs::remove_file(&files[2]).unwrap();
 
     let engine = open(node_dir.path(), Some(remote)).unwrap();
-    wait_until("two files are fetched", || {
-        engine.corrupt_files().is_some_and(|(count, _)| count == 1)
+    wait::until_within("two files are fetched", FIRST_DOWNLOAD_DEADLINE, || {
+        engine.corrupt_files().filter(|(count, _)| *count == 1)
     });
     let expected = [&b"corrupt"[..], &contents[1], &contents[2]];
     for (file, expected) in files.iter().zip(expected) {
@@ -268,7 +272,7 @@ fn evicted_files_are_checked_once_for_a_delete_and_an_unreadable_one_loses_its_d
     delete(&engine, "m", &host_predicate("day7"), TimeSpan::ALL).unwrap();
     assert_eq!(digested_values(&engine).unwrap(), 63 * 16);
 
-    wait_until("all files are evicted", || {
+    wait::until_true("all files are evicted", || {
         engine.evict_local_files(0, &|_| true, &|_| true).unwrap() == 0
     });
     bucket.bytes_read.store(0, Ordering::Relaxed);
@@ -316,7 +320,7 @@ fn delete_that_matches_no_series_of_a_large_evicted_file_downloads_only_its_end(
         engine.flush().unwrap();
     });
     assert_eq!(digested_values(&engine).unwrap(), 161);
-    wait_until("all files are evicted", || {
+    wait::until_true("all files are evicted", || {
         engine.evict_local_files(0, &|_| true, &|_| true).unwrap() == 0
     });
     let all_bytes = bucket.bytes_read.swap(0, Ordering::Relaxed);

@@ -10,13 +10,14 @@ use std::time::Duration;
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
     ManualMonotonicClock, ManualWallClock, Value, VisibleValues, batch, block_on, delete, float,
-    host_predicate, list_files_recursively, manual_clock, visible_values_in, wait_until, write,
+    host_predicate, list_files_recursively, manual_clock, visible_values_in, write,
 };
 use points::FieldType;
 use storage::{
     Engine, EngineConfig, Environment, MonotonicClock, PolicyChange, TableName, TimeSpan,
     WriteOrigin, WriteRequest,
 };
+use test_support::wait;
 
 const MINUTE: i64 = 60_000_000_000;
 const HOUR: i64 = 60 * MINUTE;
@@ -164,7 +165,7 @@ fn one_hour_policy_retains_at_most_two_hours_of_files() {
     // The same holds for the files on disk.
     let data = directory.path().join("data");
     let (_, files) = node.file_stats("hour");
-    wait_until("old files are gone", || {
+    wait::until_true("old files are gone", || {
         list_files_recursively(&data).len() == files
     });
 }
@@ -183,10 +184,10 @@ fn policy_duration_change_takes_effect_at_once_without_a_hold() {
     assert_eq!(node.file_stats("p").1, 10);
     node.alter_policy("p", 4 * DAY);
     assert_eq!(node.visible_values("p", "m").len(), 5);
-    wait_until("expired files are gone", || node.file_stats("p").1 == 5);
+    wait::until_true("expired files are gone", || node.file_stats("p").1 == 5);
     node.alter_policy("p", 2 * DAY);
     assert_eq!(node.visible_values("p", "m").len(), 3);
-    wait_until("expired files are gone", || node.file_stats("p").1 == 3);
+    wait::until_true("expired files are gone", || node.file_stats("p").1 == 3);
     node.alter_policy("p", 30 * DAY);
     assert_eq!(node.visible_values("p", "m").len(), 3);
 }
@@ -355,7 +356,7 @@ fn compaction_drops_expired_points() {
         }
     }
     node.engine.flush().unwrap();
-    wait_until("eight days are one file", || node.file_stats("p").1 == 1);
+    wait::until_true("eight days are one file", || node.file_stats("p").1 == 1);
     node.advance((FIRST_DAY + 3 + 40) * DAY + HOUR - NOON);
     node.engine.expire().unwrap();
     assert_eq!(node.file_stats("p"), (Some(FIRST_DAY * DAY), 1));

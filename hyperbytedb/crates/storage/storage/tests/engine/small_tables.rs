@@ -12,11 +12,10 @@ use storage::{
     Engine, EngineConfig, Environment, FileHandle, MeasurementScope, PolicyChange, RemoteStore,
     SeriesPredicate, SyncPolicy, TimeSpan, WriteOrigin, WriteRequest,
 };
+use test_support::wait;
 
 use crate::change_helpers::{ApplyChanges, DeleteRequest};
-use crate::common::{
-    ManualClocks, Value, batch, block_on, table, visible_values, wait_until, write,
-};
+use crate::common::{ManualClocks, Value, batch, block_on, table, visible_values, write};
 
 const MINUTE: i64 = 60_000_000_000;
 const DAY: i64 = 1_440 * MINUTE;
@@ -198,7 +197,7 @@ fn flush_is_not_postponed_once_overwrites_have_grown_the_wal() {
     let has_flushed_after_overwrites = |count| {
         for _ in 0..count {
             write(&node.engine, batch("state", &[("a", MIDNIGHT, &text)]));
-            wait_until("runs are merged", || {
+            wait::until_true("runs are merged", || {
                 node.engine.status().unflushed_bytes < 50_000
             });
         }
@@ -333,9 +332,9 @@ fn summary_waits_for_the_points_that_followed_its_file_but_not_for_much_later_on
     node.clocks.advance(MINUTE);
     node.write_rows("busy", 0..1);
     node.clocks.advance(MINUTE);
-    wait_until("the busy day has a summary", || has_summary("busy"));
+    wait::until_true("the busy day has a summary", || has_summary("busy"));
     assert!(!has_summary("followed"));
 
     node.engine.flush().unwrap();
-    wait_until("the other has one too", || has_summary("followed"));
+    wait::until_true("the other has one too", || has_summary("followed"));
 }

@@ -7,10 +7,11 @@ use storage::{
     Engine, EngineConfig, RaftEntry, RaftEntryContent, ReplicateRequest, ReplicationConfig,
     StorageError, TimeSpan, Version,
 };
+use test_support::wait;
 
 use crate::common::{
     batch, block_on, delete, float, host_predicate, list_files_recursively, open, visible_values,
-    wait_until, write,
+    write,
 };
 
 fn write_point(engine: &Engine, host: &str, time: i64) {
@@ -178,7 +179,7 @@ fn deferred_sweep_renames_orphans_but_not_new_files_with_their_ids() {
     let engine = open(directory.path(), |_| {});
     write_point(&engine, "a", 1);
     engine.flush().unwrap();
-    wait_until("the orphans are renamed", || {
+    wait::until_true("the orphans are renamed", || {
         engine.status().orphaned_files == 2
     });
     drop(engine);

@@ -7,9 +7,10 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use storage::{Engine, EngineConfig, PolicyChange, SyncPolicy, WriteOrigin, WriteRequest};
+use test_support::wait;
 
 use crate::change_helpers::ApplyChanges;
-use crate::common::{ManualClocks, batch, block_on, float, list_files_recursively, wait_until};
+use crate::common::{ManualClocks, batch, block_on, float, list_files_recursively};
 
 const MINUTE: i64 = 60_000_000_000;
 const HOUR: i64 = 60 * MINUTE;
@@ -137,7 +138,7 @@ fn resource_usage_stays_flat_with_one_hour_retention() {
                 .map(|table| table.files().len())
                 .sum::<usize>()
         };
-        wait_until("old files are gone", || {
+        wait::until_true("old files are gone", || {
             list_files_recursively(&data).len() == files()
         });
         match step / 6 {

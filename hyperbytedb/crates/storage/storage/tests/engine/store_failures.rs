@@ -9,10 +9,11 @@ use std::time::Duration;
 use storage::faults::FaultInjector;
 use storage::{BALLAST_FILE, Engine, EngineConfig, Environment, StorageError, WriteOrigin};
 use test_support::random::{SeededRng, seeds};
+use test_support::wait;
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
-    Value, batch, list_files_recursively, manual_clock, visible_values, wait_until, write_from,
+    Value, batch, list_files_recursively, manual_clock, visible_values, write_from,
 };
 use crate::crash::{
     check_disk_matches_catalog, check_expectations, empty_expectations, run_scenario,
@@ -162,7 +163,7 @@ fn compaction_whose_failed_commit_is_on_disk_removes_no_file_until_the_next_star
     drop(engine);
 
     let (engine, _) = open(directory.path());
-    wait_until("the inputs are gone", || file_count(directory.path()) == 1);
+    wait::until_true("the inputs are gone", || file_count(directory.path()) == 1);
     assert_eq!(visible_values(&engine, "m").len(), 3);
 }
 
@@ -176,7 +177,7 @@ fn flush_that_cannot_write_a_file_is_repeated_soon_and_stops_no_write() {
     engine.flush().unwrap_err();
     write_point(&engine, 2).unwrap();
 
-    wait_until("the flush is repeated", || engine.flush_error().is_none());
+    wait::until_true("the flush is repeated", || engine.flush_error().is_none());
     assert!(engine.store_failure().is_none());
     assert_eq!(visible_values(&engine, "m").len(), 2);
 }
@@ -186,7 +187,7 @@ fn test_write_on_a_disk_with_room_keeps_the_ballast_and_leaves_no_file() {
     let directory = tempfile::tempdir().unwrap();
     let engine = crate::common::open(directory.path(), |config| config.ballast_bytes = 4096);
     let ballast = directory.path().join("meta").join(BALLAST_FILE);
-    wait_until("the ballast exists", || ballast.exists());
+    wait::until_true("the ballast exists", || ballast.exists());
 
     let before = list_files_recursively(directory.path());
     engine.test_write().unwrap();

@@ -9,7 +9,7 @@ use test_support::random::{SeededRng, seeds_from_env};
 
 use crate::catalog_corruption::rocksdb_files;
 use crate::common::{batch, float, list_files_recursively, open, visible_values, write};
-use crate::trees::copy_tree;
+use crate::trees::{copy_running, copy_tree};
 
 const POINTS: i64 = 1_000;
 
@@ -23,7 +23,7 @@ fn create_killed_node(directory: &Path) {
         );
     }
     let crash_image = tempfile::tempdir().unwrap();
-    copy_tree(directory, crash_image.path());
+    copy_running(&engine, directory, crash_image.path());
     drop(engine);
     fs::remove_dir_all(directory).unwrap();
     fs::rename(crash_image.path(), directory).unwrap();

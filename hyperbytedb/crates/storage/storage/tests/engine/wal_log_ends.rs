@@ -3,7 +3,7 @@
 use std::fs;
 
 use crate::common::{batch, float, list_files_recursively, open, visible_values, write};
-use crate::trees::copy_tree;
+use crate::trees::copy_running;
 
 /// Few enough for one block.
 const POINTS: i64 = 20;
@@ -31,7 +31,7 @@ fn older_log_that_ends_badly_costs_only_its_last_record() {
 
     for is_incomplete in [true, false] {
         let crashed = tempfile::tempdir().unwrap();
-        copy_tree(node.path(), crashed.path());
+        copy_running(&engine, node.path(), crashed.path());
         let mut files = list_files_recursively(&crashed.path().join("wal")).into_iter();
         let log = files
             .rfind(|file| file.extension() == Some("log".as_ref()))

@@ -1,6 +1,6 @@
 //! Writes points and reads them back from memory, from files and after restarts.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
@@ -495,14 +495,8 @@ fn points_are_flushed_after_flush_age() {
     let flushed = || engine.positions().flushed;
     assert_eq!(flushed(), 0);
     clock.advance(Duration::from_secs(3600));
-    let deadline = Instant::now() + Duration::from_secs(30);
-    while flushed() == 0 {
-        assert!(
-            Instant::now() < deadline,
-            "an hour has passed and nothing was flushed"
-        );
-        std::thread::yield_now();
-    }
+    engine.wait_until_idle();
+    assert_ne!(flushed(), 0, "an hour has passed and nothing was flushed");
 }
 
 #[test]

@@ -6,7 +6,6 @@ use std::time::Duration;
 use process_tests::clock::{FakeClock, second_ahead};
 use process_tests::wait;
 
-use super::super::TIMEOUT;
 use super::{Api, RARELY, Site, sending, text};
 
 /// The script with another schedule.
@@ -87,7 +86,7 @@ impl ClockedSite {
 
     /// Waits until the task has completed the run for a time such as `01:30`, or a later one.
     pub fn wait_for_run(&self, task: &str, time: &str) {
-        wait::until(&format!("the run for {time}"), TIMEOUT, || {
+        wait::until(&format!("the run for {time}"), || {
             (completed(self.api(), task).as_str() >= time).then_some(())
         });
     }

@@ -5,7 +5,7 @@ use process_tests::node::quote_path;
 use process_tests::{tools, wait};
 use serde_json::{Value, json};
 
-use super::super::{TIMEOUT, sandbox};
+use super::super::sandbox;
 use super::clocked::scheduled;
 use super::{
     Answer, Api, HOT, Inbox, NO_ANSWER, NO_MESSAGES, RARELY, START_S, Site, at_minute, counts,
@@ -101,13 +101,13 @@ fn unreachable_receiver_holds_up_no_later_run_and_gets_the_message_when_it_is_ba
     let error = api.wait_for_failure(&task);
     assert!(error.contains("cannot reach"), "{error}");
     let completed = api.get(&task)["latestCompleted"].clone();
-    wait::until("a later run", TIMEOUT, || {
+    wait::until("a later run", || {
         (api.get(&task)["latestCompleted"] != completed).then_some(())
     });
     assert_eq!(counts(node.client(), &task), json!([1, 1, 1]));
 
     let inbox = Inbox::start_at(&address, |_, _| Answer::Status(200));
-    wait::until("the delivery", TIMEOUT, || {
+    wait::until("the delivery", || {
         (counts(node.client(), &task) == json!([1, 1, 0])).then_some(())
     });
     assert_eq!(inbox.bodies().len(), 1);
@@ -164,7 +164,7 @@ fn silent_sensor_is_reported_once_while_the_disk_is_too_full_to_store_the_state(
         sandbox,
         ..site
     };
-    wait::until("writes are refused", TIMEOUT, || {
+    wait::until("writes are refused", || {
         let reply = site
             .node
             .client()

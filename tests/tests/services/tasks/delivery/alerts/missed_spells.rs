@@ -1,15 +1,10 @@
 //! Spells whose points arrive only after the runs that needed them.
 
-use std::time::{Duration, SystemTime};
-
 use process_tests::wait;
 
-use super::super::{TIMEOUT, cluster_allowing};
+use super::super::cluster_allowing;
 use super::clocked::{ClockedSite, scheduled};
 use super::{Api, HOT, Inbox, sending, store_webhook, text, texts};
-
-/// An alert waits for a silent member for half a minute.
-const LONG_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The lines of all messages about a room, each without the name of its series.
 fn lines_about(inbox: &Inbox, room: &str) -> Vec<String> {
@@ -30,9 +25,7 @@ fn format_time(seconds: u64) -> String {
 #[test]
 fn spell_that_only_a_silent_member_had_is_reported_once_with_its_times_and_no_other_is_repeated() {
     let inbox = Inbox::accepting();
-    let mut cluster = cluster_allowing(&inbox);
-    cluster.avoid_elections();
-    let mut cluster = cluster.start_all();
+    let mut cluster = cluster_allowing(&inbox).start_all();
     cluster.create_database("d");
     cluster.create_database("alerts");
     let leader = cluster.leader();
@@ -44,7 +37,7 @@ fn spell_that_only_a_silent_member_had_is_reported_once_with_its_times_and_no_ot
     cluster.nodes[silent].kill_replicator();
     let arguments = format!("{HOT}, atLeast: 2s, calm: 2s");
     let task = api.create(&scheduled(&sending("when", &arguments), "every: 2s"));
-    let start_s = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() + 3;
+    let start_s = process_tests::clock::second_ahead().as_secs();
     let point = |room: &str, value: u32, second: u64| {
         format!("m,room={room} v={value} {}000000000\n", start_s + second)
     };
@@ -67,13 +60,13 @@ fn spell_that_only_a_silent_member_had_is_reported_once_with_its_times_and_no_ot
     cluster.client(silent).write("d", &late.concat());
 
     let completed = || text(&api.get(&task)["latestCompleted"]);
-    wait::until("the runs pass the spells", LONG_TIMEOUT, || {
+    wait::until("the runs pass the spells", || {
         (completed() >= format_time(start_s + 8)).then_some(())
     });
     assert_eq!(lines_about(&inbox, "missed"), [""; 0]);
     cluster.nodes[silent].start_replicator();
 
-    let missed = wait::until("the missed spell is reported", TIMEOUT, || {
+    let missed = wait::until("the missed spell is reported", || {
         Some(lines_about(&inbox, "missed")).filter(|lines| lines.len() >= 2)
     });
     let [fired, ended] = [2, 5].map(|second| format_time(start_s + second));
@@ -86,9 +79,7 @@ fn spell_that_only_a_silent_member_had_is_reported_once_with_its_times_and_no_ot
     );
 
     let reported = completed();
-    wait::until("a later run", TIMEOUT, || {
-        (completed() > reported).then_some(())
-    });
+    wait::until("a later run", || (completed() > reported).then_some(()));
     let counts = ["missed", "seen", "lasting", "brief"].map(|room| lines_about(&inbox, room).len());
     assert_eq!(counts, [2, 2, 1, 0], "{:?}", texts(&inbox));
 }

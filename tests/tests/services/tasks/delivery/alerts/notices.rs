@@ -5,7 +5,7 @@ use process_tests::wait;
 use serde_json::{Value, json};
 
 use super::super::super::ADMIN;
-use super::super::{TIMEOUT, allowing, retry_now};
+use super::super::{allowing, retry_now};
 use super::clocked::{ClockedSite, scheduled};
 use super::{
     Api, HOT, Inbox, NO_ANSWER, NO_MESSAGES, TO_WEBHOOK, call, script, sending, store_webhook,
@@ -16,7 +16,7 @@ const IN_TROUBLE: &str = "Too hot: the alert is in trouble";
 
 /// Retries a failing task until a run has ended at a time such as `01:30`, or later.
 fn wait_for_failure_at(api: Api<'_>, task: &str, time: &str) {
-    wait::until(&format!("a failure at {time}"), TIMEOUT, || {
+    wait::until(&format!("a failure at {time}"), || {
         retry_now(api, task);
         let runs = api.get(&format!("{task}/runs"));
         let run = &runs["runs"][0];
@@ -180,7 +180,7 @@ fn alert_sends_no_notice_once_its_owner_may_not_read_the_secret() {
     admin.query("REVOKE ALL PRIVILEGES FROM mira");
 
     clock.set(600);
-    wait::until("the attempt at a notice", TIMEOUT, || {
+    wait::until("the attempt at a notice", || {
         retry_now(admin, &task);
         sandbox.log().contains("alert cannot tell").then_some(())
     });

@@ -3,7 +3,7 @@
 use process_tests::wait;
 use serde_json::json;
 
-use super::super::{TIMEOUT, cluster_allowing};
+use super::super::cluster_allowing;
 use super::clocked::{ClockedSite, completed, scheduled};
 use super::{Api, HOT, Inbox, RARELY, call, script, sending, store_webhook, text, words};
 
@@ -14,7 +14,7 @@ fn plain(schedule: &str) -> String {
 
 /// Waits until the task has gone back to a time that begins with this text.
 fn wait_for_earlier_run(site: &ClockedSite, task: &str, time: &str) {
-    wait::until("a run for an earlier time", TIMEOUT, || {
+    wait::until("a run for an earlier time", || {
         completed(site.api(), task).starts_with(time).then_some(())
     });
 }
@@ -185,9 +185,7 @@ fn run_that_is_requested_without_a_time_is_for_the_present_minus_the_offset_only
 #[test]
 fn alert_waits_longer_than_other_tasks_for_the_points_of_a_silent_member() {
     let inbox = Inbox::accepting();
-    let mut cluster = cluster_allowing(&inbox);
-    cluster.avoid_elections();
-    let mut cluster = cluster.start_all();
+    let mut cluster = cluster_allowing(&inbox).start_all();
     cluster.create_database("d");
     cluster.create_database("alerts");
     let leader = cluster.leader();
@@ -201,7 +199,7 @@ fn alert_waits_longer_than_other_tasks_for_the_points_of_a_silent_member() {
     let alert = api.create(&scheduled(&sending("when", HOT), "every: 2s"));
     let quiet = api.create(&scheduled(&script(&call("when", HOT)), "every: 2s"));
     let other = api.create(&plain("every: 2s"));
-    wait::until("two runs of another task", TIMEOUT, || {
+    wait::until("two runs of another task", || {
         api.get(&format!("{other}/runs"))["runs"].get(1).cloned()
     });
     for task in [&alert, &quiet] {

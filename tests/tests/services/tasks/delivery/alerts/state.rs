@@ -3,7 +3,7 @@
 use process_tests::wait;
 use serde_json::{Value, json};
 
-use super::super::{TASKS, TIMEOUT, cluster_allowing, sandbox, wait_for_end};
+use super::super::{TASKS, cluster_allowing, sandbox, wait_for_end};
 use super::{
     Api, HOT, Inbox, NO_MESSAGES, START_S, Site, at_minute, call, counts, create_buckets, point,
     script, sending, store_webhook, text, words,
@@ -39,7 +39,7 @@ fn old_run_does_not_fire_a_series_that_has_ended_since() {
 
 /// A cluster may elect a leader at any time, which refuses the request or fails the run.
 fn run_until_success(api: Api<'_>, task: &str, minute: i64) {
-    wait::until("a successful run", TIMEOUT, || {
+    wait::until("a successful run", || {
         let reply = api.send("POST", &format!("{task}/runs"), &at_minute(minute));
         let run = (reply.status == 201).then(|| text(&reply.json()["links"]["self"]))?;
         (wait_for_end(api, &run)["status"] == "success").then_some(())
@@ -49,9 +49,7 @@ fn run_until_success(api: Api<'_>, task: &str, minute: i64) {
 #[test]
 fn new_leader_sends_nothing_again() {
     let inbox = Inbox::accepting();
-    let mut cluster = cluster_allowing(&inbox);
-    cluster.avoid_elections();
-    let mut cluster = cluster.start_all();
+    let mut cluster = cluster_allowing(&inbox).start_all();
     cluster.create_database("d");
     cluster.create_database("alerts");
     cluster.wait_for_voters();
@@ -67,13 +65,13 @@ fn new_leader_sends_nothing_again() {
 
     let old_leader = cluster.leader();
     cluster.nodes[old_leader].kill();
-    let leader = wait::until("another leader", TIMEOUT, || {
+    let leader = wait::until("another leader", || {
         Some(cluster.leader()).filter(|leader| *leader != old_leader)
     });
     run_until_success(Api(cluster.client(leader), ""), &task, 1);
 
     assert_eq!(inbox.bodies(), sent);
-    wait::eventually(TIMEOUT, || {
+    wait::eventually(|| {
         assert_eq!(counts(cluster.client(leader), &task), json!([1, 1, 0]));
     });
 }
@@ -81,7 +79,7 @@ fn new_leader_sends_nothing_again() {
 #[test]
 fn receiver_hears_a_series_fire_end_and_fire_again_from_three_leaders_in_turn() {
     let inbox = Inbox::accepting();
-    let mut cluster = cluster_allowing(&inbox).start_all();
+    let mut cluster = cluster_allowing(&inbox).with_elections().start_all();
     cluster.create_database("d");
     cluster.create_database("alerts");
     let api = Api(cluster.client(0), "");
@@ -99,7 +97,7 @@ fn receiver_hears_a_series_fire_end_and_fire_again_from_three_leaders_in_turn() 
         let old_leader = cluster.leader();
         let old_id = cluster.nodes[old_leader].leader_id();
         cluster.nodes[old_leader].kill_replicator();
-        wait::until("another leader", TIMEOUT, || {
+        wait::until("another leader", || {
             let id = cluster.nodes[(old_leader + 1) % 3].leader_id();
             (id.is_some() && id != old_id).then_some(())
         });

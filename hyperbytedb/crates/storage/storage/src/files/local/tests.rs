@@ -64,10 +64,10 @@ fn no_file_is_created_during_a_sweep() {
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| store.create("1.parquet").unwrap());
         // A channel without capacity accepts a message only from a thread that waits for it.
-        while sweep.try_send(()).is_err() {
+        test_support::wait::until_true("the writer waits", || {
             assert!(!writer.is_finished(), "the writer did not wait");
-            std::thread::yield_now();
-        }
+            sweep.try_send(()).is_ok()
+        });
         writer.join().unwrap();
     });
     drop(sweep);

@@ -80,18 +80,11 @@ fn bytes_on_disk(path: &Path) -> u64 {
 
 /// Waits until the size on disk is below `bound`, and returns it. RocksDB removes files in the background.
 fn wait_for_size_below(path: &Path, bound: u64) -> u64 {
-    let deadline = std::time::Instant::now() + std::time::Duration::from_secs(20);
-    loop {
+    test_support::wait::eventually(|| {
         let bytes = bytes_on_disk(path);
-        if bytes < bound {
-            return bytes;
-        }
-        assert!(
-            std::time::Instant::now() < deadline,
-            "{bytes} bytes remain on disk"
-        );
-        std::thread::sleep(std::time::Duration::from_millis(5));
-    }
+        assert!(bytes < bound, "{bytes} bytes remain on disk");
+        bytes
+    })
 }
 
 const MIB: usize = 1 << 20;

@@ -4,9 +4,9 @@ use std::fs;
 
 use storage::Engine;
 
+use super::live_trees::{read_tree, unpack};
 use super::{MEASUREMENTS, Outcome, Owner};
 use crate::change_helpers::ApplyChanges;
-use crate::trees::{read_tree, unpack};
 
 pub const ABSENT_DIRECTORIES: [&[&str]; 6] = [
     &["wal"],

@@ -5,9 +5,10 @@ use std::fs;
 use test_support::random::SeededRng;
 
 use super::disk::points_in_files;
+use super::live_trees::{read_tree, unpack};
 use super::{ALL_FILES, DIRECTORIES, Outcome, Owner, Points, add_points, those_in};
 use crate::common::list_files_recursively;
-use crate::trees::{Tree, read_file_bytes, read_tree, unpack};
+use crate::trees::{Tree, read_file_bytes};
 
 pub struct Archive {
     trees: Vec<(&'static str, Tree)>,

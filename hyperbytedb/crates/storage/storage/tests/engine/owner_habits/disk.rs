@@ -7,9 +7,10 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::{Int64Type, TimestampNanosecondType};
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
 
+use super::live_trees::{read_tree, unpack};
 use super::{Key, Points, add_points};
 use crate::common::list_files_recursively;
-use crate::trees::{Tree, read_tree, unpack};
+use crate::trees::Tree;
 
 /// Part of the path of every file that the owner has put into the data directory.
 const OWNER: &str = "mine";

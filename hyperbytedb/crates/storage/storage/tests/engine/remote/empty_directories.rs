@@ -7,10 +7,11 @@ use std::{fs, io};
 
 use storage::faults::FaultInjector;
 use storage::{Engine, EngineConfig, Environment};
+use test_support::wait;
 
 use super::{DAY, FakeBucket, open};
 use crate::change_helpers::ApplyChanges;
-use crate::common::{batch, float, list_files_recursively, manual_clock, wait_until, write};
+use crate::common::{batch, float, list_files_recursively, manual_clock, write};
 
 /// Does what the purger does after it has removed a file from the directory, at the moment of each directory sync.
 struct RemoveIfEmpty(PathBuf);
@@ -55,6 +56,10 @@ fn lost_file_is_downloaded_although_empty_directories_are_removed_meanwhile() {
     config.compaction.enabled = false;
     let _engine = Engine::open_with(config, environment).unwrap();
 
-    wait_until("the file is downloaded", || file.exists());
+    wait::until_within(
+        "the file is downloaded",
+        super::FIRST_DOWNLOAD_DEADLINE,
+        || file.exists().then_some(()),
+    );
     assert_eq!(fs::read(&file).unwrap(), content);
 }

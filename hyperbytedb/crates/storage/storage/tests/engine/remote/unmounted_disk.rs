@@ -8,9 +8,10 @@ use std::{fs, io};
 
 use ownership::Writer;
 use storage::{PendingBytes, RemoteStore, TimeSpan};
+use test_support::wait;
 
 use super::{open, open_with_evicted_files};
-use crate::common::{batch, float, table, wait_until, write};
+use crate::common::{batch, float, table, write};
 
 /// A bucket whose objects have the right lengths and the wrong bytes. Its first listing takes the data files away.
 struct RottenBucket {
@@ -56,13 +57,13 @@ fn check_of_an_evicted_file_writes_nothing_beneath_an_unmounted_disk_and_resumes
 
     let view = engine.read_view(&table("m"), TimeSpan::ALL).unwrap();
     assert!(view.unwrap().merge_slice(TimeSpan::ALL, &[0]).is_err());
-    wait_until("the first check has ended", || {
+    wait::until_true("the first check has ended", || {
         bucket.listings.load(Ordering::SeqCst) > 1 || engine.corrupt_files().is_some()
     });
     assert!(!bucket.database.exists());
 
     fs::rename(&bucket.away, &bucket.database).unwrap();
-    wait_until("the file is known to be corrupt", || {
+    wait::until_true("the file is known to be corrupt", || {
         engine.corrupt_files().is_some()
     });
 }

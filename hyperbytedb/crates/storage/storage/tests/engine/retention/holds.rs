@@ -4,9 +4,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use storage::{EngineConfig, PolicyChange, SchemaChange};
+use test_support::wait;
 
 use super::{DAY, HOUR, MINUTE, NOON, TestNode};
-use crate::common::wait_until;
 
 fn hold_for_half_an_hour(config: &mut EngineConfig) {
     config.retention.enabled = true;
@@ -124,7 +124,7 @@ fn short_disk_removes_held_points_but_a_correction_spares_those_of_peers() {
     });
 
     node.alter_policy("p", 4 * DAY);
-    wait_until("expired files are gone", || oldest_age(&node) == 4);
+    wait::until_true("expired files are gone", || oldest_age(&node) == 4);
     assert!(!would_correction_delete(&node));
 }
 
@@ -139,7 +139,7 @@ fn worker_removes_the_points_when_the_hold_ends_before_its_next_regular_check() 
     assert_eq!(oldest_age_after_expiry(&node), 9);
 
     node.advance(MINUTE);
-    wait_until("expired files are gone", || oldest_age(&node) == 4);
+    wait::until_true("expired files are gone", || oldest_age(&node) == 4);
 }
 
 #[test]

@@ -9,10 +9,11 @@ use storage::{
     EngineConfig, PendingBytes, RemoteStore, ReplicationConfig, SeriesPredicate, TimeSpan,
 };
 use tempfile::TempDir;
+use test_support::wait;
 
 use super::{MIDNIGHT, MINUTE, Node, write_into_policy};
 use crate::change_helpers::ApplyChanges;
-use crate::common::{delete, host_predicate, visible_values, wait_until};
+use crate::common::{delete, host_predicate, visible_values};
 
 /// The S3 bucket of a node that has evicted no file.
 struct EmptyBucket;
@@ -110,7 +111,7 @@ fn delete_item(node: &Node, measurement: &str) {
 }
 
 fn wait_for_flush(node: &Node) {
-    wait_until("the delete has caused a flush", || {
+    wait::until_true("the delete has caused a flush", || {
         node.engine.status().unflushed_bytes == 0
     });
 }
