@@ -149,6 +149,7 @@ impl Cluster {
     #[must_use]
     pub fn with_elections(mut self) -> Self {
         for node in &mut self.nodes {
+            assert!(!node.has_replicator(), "call this before the nodes start");
             node.sandbox.unset("cluster", "raft_election_timeout_ms");
         }
         self

@@ -59,7 +59,7 @@ fn compose_script() -> PathBuf {
 #[must_use]
 pub fn resolve_services(profile: &str) -> Value {
     privileges::require_root();
-    let mut compose = environment::build_command(compose_script());
+    let mut compose = environment::command(compose_script());
     compose.arg("-f").arg(compose_file());
     compose.args(profile_flags(profile));
     let output = compose.args(["--profile", "*", "config"]).envs(SECRETS);

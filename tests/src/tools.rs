@@ -2,6 +2,7 @@
 //!
 //! Each finder panics if its tool cannot be had, so that no test passes without running.
 
+use std::ffi::OsStr;
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
@@ -181,6 +182,36 @@ pub fn download_debs(packages: &[&str]) -> PathBuf {
 #[must_use]
 pub fn python(environment: &str) -> PathBuf {
     environment_directory(environment).join("bin/python")
+}
+
+/// A command for `python3`, or for a script that starts it.
+#[must_use]
+pub fn with_python(program: impl AsRef<OsStr>) -> Command {
+    let question = ["-c", "import sys; print(sys.executable)"];
+    with_interpreter(
+        program,
+        environment::build_command("python3").args(question),
+    )
+}
+
+/// A command for `node` or `npm`.
+#[must_use]
+pub fn with_node_js(program: impl AsRef<OsStr>) -> Command {
+    let question = ["--print", "process.execPath"];
+    with_interpreter(program, environment::build_command("node").args(question))
+}
+
+/// A version manager chooses its interpreter by the caller's variables and home directory, which the command lacks. So the
+/// command's `PATH` begins with the directory of the interpreter, whose path `question` prints.
+fn with_interpreter(program: impl AsRef<OsStr>, question: &mut Command) -> Command {
+    let answer = run_to_success(question);
+    let interpreter = PathBuf::from(String::from_utf8_lossy(&answer.stdout).trim_end());
+    let directory = interpreter.parent().expect("the interpreter's directory");
+    let path = std::env::var("PATH").unwrap_or_default();
+
+    let mut command = environment::command(program);
+    command.env("PATH", format!("{}:{path}", directory.display()));
+    command
 }
 
 /// A directory whose `node_modules` contains the packages of `tests/environments/node`.

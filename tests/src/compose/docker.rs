@@ -13,30 +13,40 @@ use crate::{Checkout, environment, privileges, tools};
 pub struct DockerRunner {
     directory: tempfile::TempDir,
     profile_args: Vec<String>,
-}
-
-fn docker_script(arguments: &[&str]) -> Command {
-    let mut command = environment::build_command(crate::tests_path("../scripts/docker"));
-    command.args(arguments);
-    command
+    /// Whether it builds the images from the sources.
+    compiles: bool,
 }
 
 impl DockerRunner {
+    /// Runs `scripts/docker`. Only an engine that compiles needs the caller's proxy. Compose would also take the caller's
+    /// S3 bucket and keys from there.
+    fn docker_script(&self, arguments: &[&str]) -> Command {
+        let script = crate::tests_path("../scripts/docker");
+        let mut command = if self.compiles {
+            environment::build_command(script)
+        } else {
+            environment::command(script)
+        };
+        command.args(arguments);
+        command
+    }
+
     /// Starts an engine without images.
-    fn start_engine() -> Self {
+    fn start_engine(compiles: bool) -> Self {
         privileges::require_root();
         let runner = Self {
             directory: tempfile::tempdir().expect("a directory"),
             profile_args: Vec::new(),
+            compiles,
         };
-        tools::run(&mut docker_script(&["start", runner.engine_dir()]));
+        tools::run(&mut runner.docker_script(&["start", runner.engine_dir()]));
         runner
     }
 
     /// Starts an engine with images of the programs under test.
     #[must_use]
     pub fn with_images() -> Self {
-        let runner = Self::start_engine();
+        let runner = Self::start_engine(false);
         let checkout = Checkout::with_dist().and_s3_server();
         tools::run(
             checkout
@@ -49,9 +59,9 @@ impl DockerRunner {
     /// Starts an engine that can build the images from the sources: it has their bases, and can download packages.
     #[must_use]
     pub fn for_compiling() -> Self {
-        let runner = Self::start_engine();
+        let runner = Self::start_engine(true);
         for step in ["online", "bases"] {
-            tools::run(&mut docker_script(&[step, runner.engine_dir()]));
+            tools::run(&mut runner.docker_script(&[step, runner.engine_dir()]));
         }
         runner
     }
@@ -62,7 +72,7 @@ impl DockerRunner {
 
     /// Runs a command in the network namespace of the containers.
     fn run(&self, arguments: &[&str]) -> String {
-        let mut command = docker_script(&["run", self.engine_dir()]);
+        let mut command = self.docker_script(&["run", self.engine_dir()]);
         let prometheus = ("PROMETHEUS_IMAGE", "hyperbytedb-prometheus:latest");
         tools::run(command.args(arguments).envs(SECRETS).envs([prometheus]))
     }
@@ -164,7 +174,7 @@ impl ServiceRunner for DockerRunner {
     }
 
     fn exec(&self, service: &str, arguments: &[&str]) -> Command {
-        let mut command = docker_script(&[
+        let mut command = self.docker_script(&[
             "run",
             self.engine_dir(),
             "docker",
@@ -176,7 +186,7 @@ impl ServiceRunner for DockerRunner {
     }
 
     fn curl(&self) -> Command {
-        docker_script(&["run", self.engine_dir(), "curl"])
+        self.docker_script(&["run", self.engine_dir(), "curl"])
     }
 
     fn is_healthy(&self, service: &str) -> bool {
@@ -189,11 +199,14 @@ impl Drop for DockerRunner {
         if std::thread::panicking() && Path::new(self.engine_dir()).join("docker.pid").exists() {
             for name in ["node1", "replicator1"] {
                 let arguments = ["run", self.engine_dir(), "docker", "logs", "--tail", "30"];
-                let log = docker_script(&arguments).arg(container_name(name)).output();
+                let log = self
+                    .docker_script(&arguments)
+                    .arg(container_name(name))
+                    .output();
                 eprintln!("{name}: {log:?}");
             }
         }
-        let result = docker_script(&["stop", self.engine_dir()]).status();
+        let result = self.docker_script(&["stop", self.engine_dir()]).status();
         if !result.is_ok_and(|status| status.success()) {
             eprintln!("the engine in {} is still running", self.engine_dir());
         }

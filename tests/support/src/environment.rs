@@ -20,6 +20,17 @@ const PASSED_ON: [&str; 6] = [
     "HYPERBYTEDB_TEST_WORKER_DELAY_MS",
 ];
 
+/// The beginnings of the variables that configure a node, its clients or the Compose cluster's storage.
+const SETTINGS_OF_NODES: [&str; 7] = [
+    "HYPERBYTEDB__",
+    "HYPERBYTEDB_URL",
+    "ICEBERG_",
+    "INFLUX",
+    "RUST_LOG",
+    "S3_",
+    "STORAGE_BACKEND",
+];
+
 thread_local! {
     /// Each test has a thread of its own, whose end removes this directory.
     static HOME: TempDir = TempDir::with_prefix("hyperbytedb-home-").expect("a home directory");
@@ -51,10 +62,20 @@ pub fn pass_on(command: &mut Command, names: &[&str]) {
 }
 
 /// A command that builds or installs something. It keeps the caller's environment, which may have a proxy, certificates
-/// and the settings of registries.
+/// and the settings of registries. Some builds go on to start a node, so the settings of nodes and clients are left out.
 #[must_use]
 pub fn build_command(program: impl AsRef<OsStr>) -> Command {
-    Command::new(program)
+    let mut command = Command::new(program);
+    for (name, _) in env::vars_os() {
+        let text = name.to_string_lossy();
+        if SETTINGS_OF_NODES
+            .iter()
+            .any(|start| text.starts_with(start))
+        {
+            command.env_remove(name);
+        }
+    }
+    command
 }
 
 /// Where `scripts/setup` keeps what it fetches and builds.

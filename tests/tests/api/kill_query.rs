@@ -2,12 +2,9 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use process_tests::{Client, Sandbox, wait};
 
-/// Well below `server.idle_timeout_secs`, after which the node gives up a stalled client anyway.
-const KILL_DEADLINE: Duration = Duration::from_secs(30);
 /// More rows than the buffers between node and client can hold.
 const ROWS: usize = 600_000;
 
@@ -24,7 +21,8 @@ fn running_query_ids(client: &Client, substring: &str) -> Vec<u64> {
 
 #[test]
 fn query_with_stalled_client_can_be_killed() {
-    let sandbox = Sandbox::new();
+    // The node would otherwise end the query by itself, once its client has stalled for this long.
+    let sandbox = Sandbox::new().with("server", "body_timeout_secs", "3600");
     let node = sandbox.start();
     let client = node.client();
     let _response = client.query("", "CREATE DATABASE db");
@@ -49,7 +47,7 @@ fn query_with_stalled_client_can_be_killed() {
     // The query is blocked on its client, which does not read, so it would run until it is killed.
     assert_eq!(running_query_ids(client, "SELECT * FROM m"), [id]);
     let _response = client.query("", &format!("KILL QUERY {id}"));
-    wait::until_within("the query has ended", KILL_DEADLINE, || {
+    wait::until("the query has ended", || {
         running_query_ids(client, "SELECT * FROM m")
             .is_empty()
             .then_some(())

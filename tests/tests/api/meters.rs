@@ -141,8 +141,11 @@ fn statement_that_only_spreads_earlier_points_over_buckets_can_be_killed() {
     let statement =
         format!("SELECT mean(v) FROM m WHERE {ON_MONDAY} GROUP BY time(1s) fill(hold, 2d)");
 
+    // With the usual deadline, a fast machine could notice the kill only at the end of the statement.
+    let impatient = Client::with_timeout(node.url(), std::time::Duration::from_secs(60));
+
     let error = thread::scope(|scope| {
-        let query = scope.spawn(|| client.query_error("db", &statement));
+        let query = scope.spawn(|| impatient.query_error("db", &statement));
         let id = wait::until("the query runs", || {
             let queries = client.rows("", "SHOW QUERIES");
             let running = queries

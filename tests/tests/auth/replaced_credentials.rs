@@ -42,7 +42,7 @@ fn insist(node: &Node, statements: &str) {
 
 /// A cluster whose nodes all vote, and know the administrators `root`, `anna` and `bert`, and a point in `d`.
 fn start_cluster(count: usize) -> Cluster {
-    let mut cluster = Cluster::on_own_addresses(count);
+    let mut cluster = Cluster::on_own_addresses(count).with_elections();
     cluster.set("auth", "enabled", "true");
     cluster.set("cluster", "secret", "\"shared\"");
     cluster.nodes.iter_mut().for_each(ClusterNode::start);
@@ -131,7 +131,7 @@ fn request_goes_on_after_it_has_replaced_its_own_password() {
 
 #[test]
 fn node_that_lags_changes_nothing_for_a_replaced_password_or_a_dropped_administrator() {
-    let cluster = start_cluster(3).with_elections();
+    let cluster = start_cluster(3);
     let punctual = database(&cluster, 0);
     let lagging = database(&cluster, 2);
     let addition = format!(r#"{{"node_id":2,"addr":"{}"}}"#, cluster.nodes[1].address);
@@ -214,7 +214,7 @@ fn administrator_repeats_a_finished_removal_without_a_majority_but_begins_no_oth
 
 #[test]
 fn administrator_accepts_a_loss_without_a_leader_while_all_members_respond() {
-    let mut cluster = start_cluster(2).with_elections();
+    let mut cluster = start_cluster(2);
     let node = &mut cluster.nodes[1];
     node.kill_replicator();
     fs::remove_dir_all(node.sandbox.path().join("replicator")).unwrap();

@@ -1,6 +1,6 @@
 //! The Node.js library `@influxdata/influxdb-client` of InfluxDB 2.x, with tokens and in its compatibility mode for 1.8.
 
-use process_tests::{Sandbox, environment, tools};
+use process_tests::{Sandbox, tools};
 
 use crate::{run_against_empty_node, script_path};
 
@@ -10,7 +10,7 @@ fn library_can_write_and_query_with_parameters() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE v2");
-    let mut command = environment::command("node");
+    let mut command = tools::with_node_js("node");
     command
         .env("NODE_PATH", install_dir.join("node_modules"))
         .args([script_path("influxdb_client.js").as_str(), node.url()]);
@@ -26,7 +26,7 @@ fn library_can_write_and_query_with_parameters() {
 fn library_sets_up_creates_buckets_and_tokens_writes_and_deletes() {
     let directory = tools::npm_packages();
     run_against_empty_node(
-        environment::command("node").env("NODE_PATH", directory.join("node_modules")),
+        tools::with_node_js("node").env("NODE_PATH", directory.join("node_modules")),
         "influxdb_client_tokens.cjs",
     );
 }

@@ -1,6 +1,6 @@
 //! The Node.js library `influx`, on which Node-RED and ioBroker are based.
 
-use process_tests::{Sandbox, environment, tools};
+use process_tests::{Sandbox, tools};
 
 use crate::script_path;
 
@@ -9,7 +9,7 @@ fn library_smoke_test_passes() {
     let install_dir = tools::npm_packages();
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let mut command = environment::command("node");
+    let mut command = tools::with_node_js("node");
     command
         .env("NODE_PATH", install_dir.join("node_modules"))
         .args([script_path("node_influx.js").as_str(), node.port()]);

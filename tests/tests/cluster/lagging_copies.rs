@@ -20,7 +20,7 @@ const PUNCTUAL: usize = 0;
 const LAGGING: usize = 2;
 const COPY: &str = "SELECT * INTO spare FROM m GROUP BY *";
 /// In seconds, like the next one. No test waits for this to pass.
-const LONG_WAIT: u32 = 120;
+const LONG_WAIT: u32 = 3600;
 const SHORT_WAIT: u32 = 6;
 
 /// Starts three nodes with one query slot each and 100 points on one day. Returns the link over which points reach the
@@ -270,7 +270,7 @@ fn consecutive_copies_share_one_wait_and_its_warning_until_another_statement() {
     /// With heartbeats every second.
     const WAIT: Duration = Duration::from_secs(4);
     // A wait for each would outlast the client's patience.
-    const COPIES: usize = 20;
+    const COPIES: usize = (wait::DEADLINE.as_secs() / WAIT.as_secs()) as usize + 15;
     let cluster = Cluster::new(3);
     let (mut cluster, _link) = start_with_link(cluster, LONG_WAIT);
     // A leader without its database would cause an election.

@@ -90,7 +90,7 @@ fn points_that_only_a_damaged_disk_had_cause_a_warning_until_it_is_accepted() {
 /// Starts a cluster whose last node has its points only in a bucket, which it reaches through a proxy.
 fn start_with_evicted_file(service: &S3Service) -> (Cluster, HttpFaultProxy) {
     let proxy = HttpFaultProxy::start(service.url().trim_start_matches("http://"), 0);
-    let mut cluster = quick_cluster();
+    let mut cluster = quick_cluster().with_elections();
     cluster.set("compaction", "enabled", "false");
     let sandbox = &mut cluster.nodes[2].sandbox;
     MirrorObjects::configure(service, sandbox);

@@ -225,7 +225,7 @@ fn leader_without_a_majority_raises_the_alert_and_accepts_only_an_existing_datab
 
 #[test]
 fn two_administrators_who_drop_each_other_at_once_leave_one() {
-    let mut cluster = start_with_points(Cluster::new(2));
+    let mut cluster = start_with_points(Cluster::new(2).with_elections());
     for name in ["a", "b"] {
         let create = format!("CREATE USER {name} WITH PASSWORD 'x' WITH ALL PRIVILEGES");
         cluster.change_schema(0, "", &create);

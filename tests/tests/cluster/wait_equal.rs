@@ -28,7 +28,7 @@ fn rolling_restart_that_loses_each_raft_log_keeps_a_majority() {
 
 #[test]
 fn two_equal_nodes_pass_until_one_cannot_vote_and_no_leader_is_left() {
-    let mut cluster = start_with_points(Cluster::new(2));
+    let mut cluster = start_with_points(Cluster::new(2).with_elections());
     cluster.nodes[0].run(WAIT_EQUAL);
     restart_without_raft_log(&mut cluster, 1);
 

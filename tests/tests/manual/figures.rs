@@ -1,10 +1,10 @@
 //! Checks that quoted performance figures match the tables of `docs/reference/benchmarks.md`, which are their only source.
 
-use process_tests::{environment, tools};
+use process_tests::tools;
 
 #[test]
 fn quoted_figures_match_benchmarks() {
-    let mut summary = environment::command("python3");
+    let mut summary = tools::with_python("python3");
     summary.args(["-m", "benchmarks.summary", "--check"]);
     summary.env("PYTHONPATH", process_tests::tests_path("../scripts"));
     tools::run(summary.env("PYTHONDONTWRITEBYTECODE", "1"));
@@ -12,7 +12,7 @@ fn quoted_figures_match_benchmarks() {
 
 /// Runs a file of unit tests for `scripts/benchmarks`.
 fn run_python_tests(path: &str) {
-    let mut tests = environment::command("python3");
+    let mut tests = tools::with_python("python3");
     tests.arg(process_tests::tests_path(path));
     tests.env("PYTHONPATH", process_tests::tests_path("../scripts"));
     tools::run(tests.env("PYTHONDONTWRITEBYTECODE", "1"));

@@ -45,7 +45,9 @@ impl QueryEngine {
 
     pub fn start(name: &'static str, environment: &str, library: Option<&Path>) -> Self {
         let python = tools::python(environment);
-        let mut process = environment::command(python)
+        let mut command = environment::command(python);
+        environment::pass_on(&mut command, &["JAVA_HOME"]);
+        let mut process = command
             .arg(process_tests::tests_path("tests/parquet/query_engine.py"))
             .arg(name)
             .args(library)

@@ -42,7 +42,7 @@ fn documented_examples_write_points() {
     // Node.js looks for modules in the directories above the file.
     let path = install_dir.join(format!("example-{}.mjs", std::process::id()));
     fs::write(&path, example_program("javascript")).unwrap();
-    let mut command = environment::command("node");
+    let mut command = tools::with_node_js("node");
     let output = tools::run(command.arg(&path).env("HYPERBYTEDB_URL", node.url()));
     fs::remove_file(path).unwrap();
     assert_eq!(output.trim(), "204");

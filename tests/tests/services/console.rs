@@ -18,8 +18,7 @@ const BROWSER_VARIABLES: [&str; 6] = [
 
 /// Runs a program in the console's folder.
 fn run(program: &str, arguments: &[&str]) {
-    let path = tools::find_program(program, program);
-    let mut command = environment::command(path);
+    let mut command = tools::with_node_js(program);
     command
         .current_dir(tests_path("../console"))
         .env("TEST_SEED", seed_or(1).to_string())

@@ -5,15 +5,11 @@ use std::fs;
 use std::io::Write;
 use std::net::TcpStream;
 use std::process::Stdio;
-use std::time::Duration;
 
 use process_tests::client::url_encode;
 use process_tests::raw::RawConnection;
 use process_tests::{Node, Prometheus, Sandbox, environment, tools, wait};
 use serde_json::json;
-
-/// Well below `server.idle_timeout_secs`, after which the node gives up a stalled client anyway.
-const DISCONNECT_DEADLINE: Duration = Duration::from_secs(30);
 
 fn scrape(node: &Node) -> String {
     let reply = node.client().get("/metrics");
@@ -202,7 +198,10 @@ fn clients_cannot_create_label_values() {
 
 #[test]
 fn metrics_are_served_while_queries_are_queued() {
-    let sandbox = Sandbox::new().with("server", "max_concurrent_queries", "1");
+    // The node would otherwise end the query by itself, once its client has stalled for this long.
+    let sandbox = Sandbox::new()
+        .with("server", "max_concurrent_queries", "1")
+        .with("server", "body_timeout_secs", "3600");
     let node = sandbox.start();
     generate_activity(&node);
     node.client().write("d", "cpu v=1 1");
@@ -228,7 +227,7 @@ fn metrics_are_served_while_queries_are_queued() {
     assert_eq!(sample_value(&text, "hyperbytedb_queries_running"), 1.0);
     assert_eq!(sample_value(&text, "hyperbytedb_queries_limit"), 1.0);
     drop(connections);
-    wait::until_within("the end of the queries", DISCONNECT_DEADLINE, || {
+    wait::until("the end of the queries", || {
         let text = scrape(&node);
         let active = sample_value(&text, "hyperbytedb_queries_waiting")
             + sample_value(&text, "hyperbytedb_queries_running")

@@ -9,9 +9,6 @@ use serde_json::json;
 use crate::engines::{ENDLESS, Process, metric, only_engine};
 use crate::request::{SqlClient, start_with_database};
 
-/// Well below `server.idle_timeout_secs`, after which the node gives up a stalled client anyway.
-const CANCEL_DEADLINE: std::time::Duration = std::time::Duration::from_secs(60);
-
 /// Starts a node that has the measurement `m` and an idle engine.
 fn start_with_engine(sandbox: &Sandbox) -> (Node, SqlClient, Process) {
     let (node, sql) = start_with_database(sandbox);
@@ -35,7 +32,7 @@ fn kill_query(node: &Node, statement: &str) {
 }
 
 fn wait_until_unlisted(node: &Node, statement: &str) {
-    wait::until_within("the statement ends", CANCEL_DEADLINE, || {
+    wait::until("the statement ends", || {
         query_id(node, statement).is_none().then_some(())
     });
 }
@@ -67,7 +64,8 @@ fn kill_query_ends_a_waiting_and_a_running_statement() {
 
 #[test]
 fn kill_query_ends_a_statement_whose_client_does_not_read() {
-    let sandbox = Sandbox::new();
+    // The node would otherwise end the query by itself, once its client has stalled for this long.
+    let sandbox = Sandbox::new().with("server", "body_timeout_secs", "3600");
     let (node, sql, engine) = start_with_engine(&sandbox);
     let statement = "SELECT number FROM numbers(10000000000000)";
     let mut body = sql.open(statement);
@@ -91,7 +89,8 @@ fn timeout_ends_the_statement_and_its_engine_measured() {
 
 #[test]
 fn client_that_disconnects_ends_the_statement_and_its_engine() {
-    let sandbox = Sandbox::new();
+    // The node would otherwise end the query by itself, once its client has stalled for this long.
+    let sandbox = Sandbox::new().with("server", "body_timeout_secs", "3600");
     let (node, sql, engine) = start_with_engine(&sandbox);
     let mut connection = RawConnection::connect(node.address()).unwrap();
     connection

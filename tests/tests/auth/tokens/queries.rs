@@ -2,15 +2,12 @@
 
 use std::io::Write;
 use std::net::TcpStream;
-use std::time::Duration;
 
 use process_tests::wait;
 use serde_json::Value;
 
 use super::{Caller, on_all, secured, set_up, succeeded};
 
-/// Well below `server.idle_timeout_secs`, after which the node gives up a stalled client anyway.
-const KILL_DEADLINE: Duration = Duration::from_secs(30);
 /// Its answer is larger than the buffers between node and client.
 const SCRIPT: &str = r#"from(bucket: "first") |> range(start: 0, stop: 2000000) |> aggregateWindow(every: 1s, fn: count)"#;
 
@@ -28,7 +25,8 @@ fn running_script(caller: &Caller) -> Option<Vec<Value>> {
 
 #[test]
 fn token_lists_and_kills_only_its_own_queries_and_the_operator_sees_whose_they_are() {
-    let sandbox = secured();
+    // The node would otherwise end the query by itself, once its client has stalled for this long.
+    let sandbox = secured().with("server", "body_timeout_secs", "3600");
     let (node, operator) = set_up(&sandbox);
     assert_eq!(operator.write("first", "m v=1 1").status, 204);
     let (own, path) = operator.create_token(&[on_all("read", "buckets")]);
@@ -56,7 +54,7 @@ fn token_lists_and_kills_only_its_own_queries_and_the_operator_sees_whose_they_a
     assert!(!succeeded(&other.query("", &kill)));
     assert_eq!(running_script(&own).unwrap()[0], row[0]);
     own.run("", &kill);
-    wait::until_within("the script has ended", KILL_DEADLINE, || {
+    wait::until("the script has ended", || {
         running_script(&operator).is_none().then_some(())
     });
 }

@@ -47,6 +47,7 @@ impl TrinoCluster {
             let home = write_config(root, name, &address, &coordinator);
             // The launcher has no shebang line.
             let mut command = environment::command("sh");
+            environment::pass_on(&mut command, &["JAVA_HOME"]);
             command.arg(&launcher).arg("run");
             command.arg("--etc-dir").arg(&home);
             command.arg("--data-dir").arg(home.join("data"));

@@ -50,7 +50,7 @@ fn sqlalchemy_dialect_reflects_tables_and_joins_over_tls() {
 fn javascript_client_lists_tables_and_joins() {
     let install_dir = tools::npm_packages();
     let node = ClickHouseNode::with_users(sandbox());
-    let mut interpreter = environment::command("node");
+    let mut interpreter = tools::with_node_js("node");
     interpreter.env("NODE_PATH", install_dir.join("node_modules"));
     run_script(interpreter, "client.cjs", &[node.clickhouse.url()]);
 }
