@@ -154,7 +154,7 @@ impl CompactionQueue {
         receiver: ResultReceiver,
         _queue_permit: OwnedSemaphorePermit,
     ) -> Result<(), StorageError> {
-        let _run_permit = self.run_permit.acquire().await;
+        let run_permit = self.run_permit.acquire().await;
         // From now on, new requests cannot share this compaction, because it may miss points written after it started.
         self.waiting
             .lock()
@@ -167,11 +167,15 @@ impl CompactionQueue {
                 engine.await_deletes();
                 engine.flush()?;
             }
-            engine.await_purges();
-            Ok(())
+            Ok(engine.purge_barrier())
         };
         let result = tokio::task::spawn_blocking(compact).await;
-        result.unwrap_or_else(|_| Err(compaction_failed()))
+        let purges = result.unwrap_or_else(|_| Err(compaction_failed()))?;
+
+        // The purger may have the files of a large drop before it, for which the next compaction need not wait.
+        drop(run_permit);
+        let result = tokio::task::spawn_blocking(|| purges.wait()).await;
+        result.map_err(|_| compaction_failed())
     }
 }
 

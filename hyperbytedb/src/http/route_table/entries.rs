@@ -561,8 +561,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Starts a compaction. To compact only part of the data, set `db`, `rp`, `measurement`, `from` or \
-        `to` in the JSON body. The request waits up to `wait_secs` seconds for the compaction to finish, and returns \
-        202 if it is still running.\n\n\
+        `to` in the JSON body. The request waits up to `wait_secs` seconds for the compaction to finish, and for the \
+        removal of the replaced files that nobody reads. It returns 202 if that takes longer.\n\n\
         This route has a second use. If the node suspects that its wall clock is wrong, send the body \
         `{\"clock\": \"ok\"}` to confirm that the clock is correct.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/compact" --data-binary '{"db": "home", "wait_secs": 60}'"#,

@@ -81,7 +81,7 @@ use crate::flush_plan::full_disk;
 use crate::kv::{check_no_swap_interrupted, check_stores_unmixed};
 use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
-use crate::purge::{await_purges, purge_loop};
+use crate::purge::{PurgeBarrier, purge_loop};
 use crate::retention::{RemovalScope, expire, worker::retention_loop};
 use crate::scrub::scrub_loop;
 use crate::secured::Secured;
@@ -343,10 +343,10 @@ impl Engine {
         self.state.deletes.wait(DELETE_CLEANUP_TIMEOUT);
     }
 
-    /// Waits until the replaced and deleted files that nobody holds any more are gone from the disk. It does not wait for
-    /// a file that a reader or a backup still holds, nor for the removal of a file's object from the S3 mirror.
-    pub fn await_purges(&self) {
-        await_purges(&self.state);
+    /// Lets the caller wait until the replaced and deleted files that nobody holds now are gone from the disk. That includes
+    /// neither a file that a reader or a backup still holds, nor the removal of a file's object from the S3 mirror.
+    pub fn purge_barrier(&self) -> PurgeBarrier {
+        PurgeBarrier::new(&self.state)
     }
 
     /// The positions of the WAL.

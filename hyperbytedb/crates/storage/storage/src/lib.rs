@@ -138,6 +138,7 @@ pub use parquet::row_group::tag_array;
 pub use permanent_files::is_permanent_file;
 pub use points::TimeSpan;
 pub use points::calendar::HOUR_NS;
+pub use purge::PurgeBarrier;
 pub use read::cast_report::{CastReport, LossyValue};
 pub use read::duplicates::DuplicateCheck;
 pub use read::file_part::{ColumnPresence, FilePart};

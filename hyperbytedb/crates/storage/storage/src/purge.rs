@@ -38,12 +38,22 @@ pub(crate) fn purge_loop(state: &EngineState, queue: &Receiver<PurgeMessage>) {
     }
 }
 
-/// Waits until the purger is done with the files that are in its queue now, or has ended.
-pub(crate) fn await_purges(state: &EngineState) {
-    let (barrier, passed) = bounded(0);
-    // If the purger has ended, the error contains the barrier, which must be dropped before the wait.
-    drop(state.inventory.purge.send(PurgeMessage::Barrier(barrier)));
-    let _disconnected = passed.recv();
+/// A place in the purger's queue. It does not keep the engine open, so a wait for it delays no stop.
+#[must_use]
+pub struct PurgeBarrier(Receiver<()>);
+
+impl PurgeBarrier {
+    pub(crate) fn new(state: &EngineState) -> Self {
+        let (barrier, passed) = bounded(0);
+        // If the purger has ended, the error contains the barrier, which is dropped with it.
+        drop(state.inventory.purge.send(PurgeMessage::Barrier(barrier)));
+        Self(passed)
+    }
+
+    /// Waits until the purger is done with the files that were queued before, or has ended.
+    pub fn wait(self) {
+        let _disconnected = self.0.recv();
+    }
 }
 
 /// The removal must be durable: without its record, a file that came back would be an orphan that stays for good.

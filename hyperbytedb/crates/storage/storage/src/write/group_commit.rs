@@ -260,11 +260,12 @@ fn commit_group(state: &EngineState, group: Vec<CommitRequest>) -> bool {
     state.positions_sender.send_replace(*positions);
     drop(positions);
 
+    // This comes first, so that a test which waits for the workers after a write finds the merges.
+    state.schedule_run_merges(mergeable);
     for (reply, response) in replies {
         // The caller may no longer wait for the response.
         let _ignored = reply.send(response);
     }
-    state.schedule_run_merges(mergeable);
     sync && result.is_ok()
 }
 

@@ -64,11 +64,11 @@ fn no_wait_includes_a_file_that_a_reader_holds() {
     engine.compact(None).unwrap();
 
     engine.wait_until_idle();
-    engine.await_purges();
+    engine.purge_barrier().wait();
     assert_eq!(file_count(), 2);
 
     drop(reader);
-    engine.await_purges();
+    engine.purge_barrier().wait();
     assert_eq!(file_count(), 1);
 }
 
