@@ -6,7 +6,7 @@ import type { Dashboard } from '../dashboards/document'
 import { loadDashboard } from '../dashboards/store'
 import { useLoaded } from '../loaded'
 import { Loading } from '../parts/list'
-import { route } from '../route'
+import { route, useAddressMark } from '../route'
 import { actAsDisplay, hasStatus } from '../server/request'
 import { useShared } from '../shared'
 import { displayToken, keepToken } from './address'
@@ -72,6 +72,7 @@ export function Display(): JSX.Element {
   }, [parameters])
 
   const isReady = access !== undefined && access.id === parameters.id
+  useAddressMark(isReady)
   return (
     <main class="display">
       {isReady && <DisplayedDashboard key={JSON.stringify(access)} parameters={parameters} token={access.token} />}

@@ -1,7 +1,9 @@
 import type { JSX } from 'preact'
 import { describeRequirement, meets, needsFirstAdmin, type Requirement } from '../admin/requirements'
+import { useAddressMark } from '../route'
 import { isSignedOut, useSession } from '../server/access'
-import { askForCredentials } from '../server/session'
+import { askForCredentials, signIn } from '../server/session'
+import { useShared } from '../shared'
 import { FirstAdmin } from './first-admin'
 import { Loading } from './list'
 import { Page } from './page'
@@ -17,6 +19,9 @@ interface Props {
 export function PageGuard({ title, requirement, children }: Props): JSX.Element {
   const state = useSession()
   const { session, error } = state
+  const waitsForUser = useShared(signIn) !== undefined
+  // Until the session is known, the page behind this guard has not seen its address.
+  useAddressMark(Boolean(session ?? error) || waitsForUser)
   if (requirement === 'none') return children
   if (session && needsFirstAdmin(session)) return <FirstAdmin />
   if (meets(session, requirement)) return children
