@@ -2,11 +2,11 @@
 // The URLs have an administrator, as in http://admin:secret@…, and the cluster has the database `shared`.
 import { deepEqual, equal } from 'node:assert/strict'
 import { button } from './browser/admin.mjs'
-import { go, openBrowser, withPage } from './browser/browser.mjs'
-import { eventually } from './browser/exploring.mjs'
+import { go, openBrowser, reload, withPage } from './browser/browser.mjs'
 import { Node } from './browser/node.mjs'
 import { withProxy } from './browser/proxy.mjs'
 import { signIn } from './browser/session.mjs'
+import { assertAbsent, eventually } from './browser/waiting.mjs'
 
 const members = process.argv.slice(2).map((url) => new Node(url))
 let turn = 0
@@ -23,8 +23,7 @@ async function visitTwoPages(page) {
   await go(page, 'users')
   await page.getByRole('rowheader', { name: members[0].user }).waitFor()
   await go(page, 'overview')
-  await page.getByRole('link', { name: 'shared' }).waitFor()
-  equal(await page.getByRole('dialog').count(), 0)
+  await assertAbsent(page.getByRole('dialog'), { after: page.getByRole('link', { name: 'shared' }) })
 }
 
 /** Each member knows only its own clients and its own uses of a token, and both pages say so. */
@@ -56,7 +55,7 @@ async function visitClientsAndTokens(page) {
 async function test(page) {
   await signIn(page, members[0])
   deepEqual(await statusesOf(await storedKeys(page)), [200, 200, 200])
-  await page.reload()
+  await reload(page)
   await visitTwoPages(page)
   await visitClientsAndTokens(page)
 

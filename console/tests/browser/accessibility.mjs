@@ -3,6 +3,7 @@ import { deepEqual } from 'node:assert/strict'
 import { mkdirSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { eventually, isSettled } from './waiting.mjs'
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
 export const PHONE = { width: 380, height: 700 }
@@ -29,6 +30,7 @@ async function screenshot(page, name) {
  * `auditsPhone` repeats the whole audit for a page that has another layout there.
  */
 export async function assertAccessible(page, name, { auditsPhone = false } = {}) {
+  await isSettled(page)
   if (!(await page.evaluate(() => 'axe' in globalThis))) await page.evaluate(AXE)
   await page.emulateMedia({ colorScheme: 'light' })
   const problems = await seriousFindings(page, {})
@@ -41,9 +43,10 @@ export async function assertAccessible(page, name, { auditsPhone = false } = {})
   const viewport = page.viewportSize()
   await page.setViewportSize(PHONE)
   // Charts follow the new width a moment later.
-  await page
-    .waitForFunction(() => document.scrollingElement.scrollWidth <= innerWidth, null, { timeout: 10_000 })
-    .catch(() => problems.push('it scrolls sideways on a phone'))
+  const fits = (width) => innerWidth === width && document.scrollingElement.scrollWidth <= width
+  await eventually(() => page.evaluate(fits, PHONE.width), true).catch(() =>
+    problems.push('it scrolls sideways on a phone'),
+  )
   if (auditsPhone) problems.push(...(await seriousFindings(page, {})).map((finding) => `on a phone: ${finding}`))
   await screenshot(page, `${name}-phone`)
   await page.setViewportSize(viewport)

@@ -3,9 +3,10 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { button } from './admin.mjs'
-import { go } from './browser.mjs'
-import { DB, eventually, nanoseconds, withExplorer, write } from './exploring.mjs'
+import { follow, go } from './browser.mjs'
+import { DB, nanoseconds, withExplorer, write } from './exploring.mjs'
 import { call, callApi } from './task-page.mjs'
+import { eventually } from './waiting.mjs'
 
 /** A name that would be code in a script, and an element in a page. */
 export const ODD = `<img src=x> "q" \\d \${x}`
@@ -19,8 +20,6 @@ export const writeValues = (node, minutesAgo, [odd, cellar]) => {
 
 export const card = (page, name) => page.getByRole('region', { name, exact: true })
 
-/** For a step that waits for the run of a task. */
-export const RUN_LIMIT = { timeout: 60_000 }
 export const NEW_ALERT = { new: '1', db: DB, measurement: 'air' }
 
 export const form = (page) => page.getByRole('form', { name: 'Alert' })
@@ -32,12 +31,12 @@ export const seriesRow = (page, name) => card(page, name).locator('tbody tr')
 /** The form has saved once it has made way for the list. */
 export async function save(page, action) {
   await button(page, action).click()
-  await heading(page, 'Alerts').waitFor(RUN_LIMIT)
+  await heading(page, 'Alerts').waitFor()
 }
 
 export const preview = (page) => page.getByRole('region', { name: 'Preview' })
 
-export const openAlert = (page, name) => card(page, name).getByRole('link', { name, exact: true }).click()
+export const openAlert = (page, name) => follow(card(page, name).getByRole('link', { name, exact: true }))
 
 export const alertTasks = async (node) =>
   (await call(node, 'GET', '')).tasks.filter(({ flux }) => flux.includes('hyperbytedb/alert'))

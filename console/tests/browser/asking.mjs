@@ -2,6 +2,7 @@
 import { readFile } from 'node:fs/promises'
 import { go, isAnswered, withPage } from './browser.mjs'
 import { DATABASE, HOSTS, SUBSCRIBER_PASSWORD } from './node.mjs'
+import { eventually, isSettled } from './waiting.mjs'
 
 const MEAN = 'SELECT mean("usage") FROM "cpu" WHERE $time GROUP BY time($interval), "host"'
 
@@ -30,8 +31,8 @@ export const a_keyboard_is_enough = (browser, node) =>
     await page.getByRole('dialog').getByText('mean').waitFor()
     await page.keyboard.press('Escape')
     await page.getByRole('dialog').waitFor({ state: 'detached' })
-    if (!(await page.getByRole('grid').evaluate((grid) => grid === document.activeElement)))
-      throw new Error('the focus is lost with the dialog')
+    const hasFocus = () => page.getByRole('grid').evaluate((grid) => grid === document.activeElement)
+    await eventually(hasFocus, true, 'the focus is lost with the dialog')
   })
 
 export const a_chart_sets_the_range = (browser, node) =>
@@ -87,6 +88,7 @@ export const the_password_of_a_subscription_is_not_shown = (browser, node) =>
       await go(page, name, parameters)
       if (parameters) await isAnswered(page)
       await page.getByText('@127.0.0.1').first().waitFor()
+      await isSettled(page)
       if ((await page.content()).includes(SUBSCRIBER_PASSWORD)) throw new Error(`${name} shows the password`)
     }
   })

@@ -2,9 +2,9 @@
 import { existsSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { chromium } from 'playwright-core'
+import { slowDownIfAsked } from './slow-page.mjs'
+import { countRequests, DEADLINE_MS, isRendered } from './waiting.mjs'
 
-/** Milliseconds that anything on the page may take, on a machine that has other work. */
-const LIMIT_MS = 15_000
 /** Without these, the browser asks hosts of its maker. */
 const QUIET = [
   '--disable-quic',
@@ -28,9 +28,19 @@ function found() {
 
 export const openBrowser = () => chromium.launch({ executablePath: found(), args: [...QUIET, ...NAMES] })
 
+/** Opens a browser profile of its own, which has the tests' deadline and their slow mode. */
+export async function openContext(browser, options) {
+  const context = await browser.newContext(options)
+  context.setDefaultTimeout(DEADLINE_MS)
+  await slowDownIfAsked(context)
+  // This comes second, so that a response counts as pending while it is delayed.
+  await context.addInitScript(countRequests)
+  return context
+}
+
 /** Opens a tab for a test. When that ends, the tab fails it for an error, a dialog, or a request to anybody else. */
 export async function withPage(browser, base, test, options = {}) {
-  const context = await browser.newContext({
+  const context = await openContext(browser, {
     viewport: { width: 1280, height: 800 },
     ignoreHTTPSErrors: true,
     ...options,
@@ -50,7 +60,6 @@ export async function withPage(browser, base, test, options = {}) {
     if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
       problems.push(message.text())
   })
-  context.setDefaultTimeout(LIMIT_MS)
   try {
     const page = await context.newPage()
     await page.goto(`${base}/console/`)
@@ -62,10 +71,30 @@ export async function withPage(browser, base, test, options = {}) {
   }
 }
 
+/** Changes the address, and waits until the page has rendered it. */
+async function navigate(page, change) {
+  // A page may rewrite its address while it renders it, and would then undo the change.
+  await isRendered(page)
+  await change()
+  await isRendered(page)
+}
+
 /** Goes to a page of the console as a link does. */
-export async function go(page, name, parameters = {}) {
+export function go(page, name, parameters = {}) {
   const hash = `#/${name}?${new URLSearchParams(parameters)}`
-  await page.evaluate((hash) => void (location.hash = hash), hash)
+  return navigate(page, () => page.evaluate((hash) => void (location.hash = hash), hash))
+}
+
+export const follow = (link) => navigate(link.page(), () => link.click())
+
+export const goBack = (page) => navigate(page, () => page.goBack())
+
+export const reload = (page) => navigate(page, () => page.reload())
+
+/** Loads an address of the console in a tab that may show anything. */
+export async function visit(page, url) {
+  await page.goto(url)
+  await isRendered(page)
 }
 
 /** Waits for the end of a query. */
@@ -73,4 +102,4 @@ export const isAnswered = (page) =>
   page
     .getByRole('status')
     .filter({ hasText: /^[\d,]+ rows?, |^The first [\d,]+ rows/ })
-    .waitFor({ timeout: 60_000 })
+    .waitFor()

@@ -1,8 +1,9 @@
 // The editor's completions and its hint at another language, with a keyboard.
-import { equal, match } from 'node:assert/strict'
+import { match } from 'node:assert/strict'
 import { button } from './admin.mjs'
 import { go, isAnswered } from './browser.mjs'
 import { DB, editor, setting, withExplorer, write } from './exploring.mjs'
+import { assertAbsent, eventually } from './waiting.mjs'
 
 const BUCKET = JSON.stringify(`${DB}/autogen`)
 
@@ -32,9 +33,10 @@ export const enter_takes_a_completion_only_after_an_arrow_key = (browser, node) 
     await complete(page, "SELECT temp FROM air WHERE room = 'north' OR", 'ORDER BY time DESC', 'Enter')
     await complete(page, 'ro', '"room"', 'ArrowDown', 'Enter')
     await complete(page, ' = ', "'north'", 'Tab')
-    equal(await editor(page).inputValue(), `SELECT temp FROM air WHERE room = 'north' OR\n"room" = 'north'`)
+    await eventually(() => editor(page).inputValue(), `SELECT temp FROM air WHERE room = 'north' OR\n"room" = 'north'`)
 
     await complete(page, ' LIM', 'LIMIT', 'Home', 'Tab')
+    await page.getByRole('listbox').waitFor({ state: 'detached' })
     match(await editor(page).inputValue(), / LIM$/)
   })
 
@@ -47,10 +49,10 @@ export const completions_write_a_flux_script = (browser, node) =>
     await complete(page, 'sta', 'start:', 'Tab')
     await complete(page, '0) |> filter(fn: (r) => r._measurement == "a', '"air"', 'Tab')
     await complete(page, ' and r._field == "te', '"temp"')
-    equal(await choice(page, '"tension"').count(), 0)
+    await assertAbsent(choice(page, '"tension"'), { after: choice(page, '"temp"') })
     await page.keyboard.press('Tab')
     const filter = 'filter(fn: (r) => r._measurement == "air" and r._field == "temp")'
-    equal(await editor(page).inputValue(), `from(bucket: ${BUCKET}) |> range(start: 0) |> ${filter}`)
+    await eventually(() => editor(page).inputValue(), `from(bucket: ${BUCKET}) |> range(start: 0) |> ${filter}`)
   })
 
 export const completions_write_an_sql_statement = (browser, node) =>
@@ -62,7 +64,7 @@ export const completions_write_an_sql_statement = (browser, node) =>
     await complete(page, ' = 20 AND tag', '"tag_kind"', 'Tab')
     await page.keyboard.type(" = 'a'")
     await page.keyboard.press('Control+Enter')
-    await page.getByRole('grid').getByText('north').waitFor({ timeout: 60_000 })
+    await page.getByRole('grid').getByText('north').waitFor()
   })
 
 export const a_script_that_is_run_as_influxql_is_offered_its_language = (browser, node) =>
@@ -71,7 +73,7 @@ export const a_script_that_is_run_as_influxql_is_offered_its_language = (browser
     await page.getByRole('alert').getByText('error parsing query').waitFor()
     await button(page, 'Run as Flux').click()
     await isAnswered(page)
-    equal(await setting(page, 'Language').inputValue(), 'flux')
+    await eventually(() => setting(page, 'Language').inputValue(), 'flux')
 
     await go(page, 'query', { db: DB, q: 'SELECT * FROM air JOIN other USING (time)' })
     await button(page, 'Run as SQL').waitFor()

@@ -1,6 +1,4 @@
 // Helpers for tests of the query page.
-import { deepEqual } from 'node:assert/strict'
-import { setTimeout } from 'node:timers/promises'
 import { quote } from './admin.mjs'
 import { go } from './browser.mjs'
 import { withConsole } from './session.mjs'
@@ -8,26 +6,9 @@ import { withConsole } from './session.mjs'
 export const DB = 'explorer "tests"'
 const QUOTED_DB = quote(DB)
 
-const POLL_MS = 25
-/** Long enough for the SQL engine to start on a busy machine. */
-const LIMIT_MS = 60_000
-
 export const editor = (page) => page.getByLabel('Statements')
 export const setting = (page, name) => page.getByRole('combobox', { name })
 export const tree = (page) => page.getByRole('region', { name: 'Measurements' })
-
-/** Waits until `read` returns the expected value, and fails with the difference if it never does. */
-export async function eventually(read, expected, message) {
-  const deadline = performance.now() + LIMIT_MS
-  for (;;) {
-    try {
-      return deepEqual(await read(), expected)
-    } catch (error) {
-      if (performance.now() > deadline) throw new Error(`${message ?? ''}\n${error.message}`, { cause: error })
-    }
-    await setTimeout(POLL_MS)
-  }
-}
 
 /** The texts of the table's visible rows. */
 export const tableRows = (page) =>

@@ -2,7 +2,7 @@
 import { deepEqual, equal, ok } from 'node:assert/strict'
 import { createServer } from 'node:http'
 import { forward } from '../../forward.mjs'
-import { go, isAnswered, withPage } from './browser.mjs'
+import { go, isAnswered, openContext, withPage } from './browser.mjs'
 import { DATABASE } from './node.mjs'
 
 const VICTIM = 'console-victim'
@@ -23,8 +23,7 @@ async function withSite(handle, test) {
 /** Opens an empty page at a host name, while the node has a database to lose. */
 async function withPageAt(host, browser, node, test) {
   await node.query(`CREATE DATABASE "${VICTIM}"`)
-  const context = await browser.newContext()
-  context.setDefaultTimeout(15_000)
+  const context = await openContext(browser)
   const blank = (_, answer) => answer.writeHead(200, { 'Content-Type': 'text/html' }).end('<!doctype html><body>')
   try {
     await withSite(blank, async (port) => {

@@ -1,9 +1,9 @@
 // Every page with data: what it shows, whether it can be read, and whether a phone has room for it.
-import { deepEqual } from 'node:assert/strict'
 import { assertAccessible } from './accessibility.mjs'
 import { go, withPage } from './browser.mjs'
 import { pretendCluster } from './cluster.mjs'
 import { DATABASE, HOSTILE } from './node.mjs'
+import { eventually } from './waiting.mjs'
 
 /** Pages, their parameters, and a text that is there once they have their data. */
 const PAGES = [
@@ -63,8 +63,12 @@ const FAILED_EXPORT = {
 export const every_page_shows_its_data_to_everybody = (browser, node) =>
   withPage(browser, node.url, async (page) => {
     await page.getByRole('heading', { name: 'Overview' }).waitFor()
-    const links = await page.locator('#pages a').evaluateAll((links) => links.map(({ hash }) => hash.slice(2)))
-    deepEqual(new Set(PAGES.map(([name]) => name)), new Set(links), 'every page of the menu must be covered')
+    const links = () => page.locator('#pages a').evaluateAll((links) => links.map(({ hash }) => hash.slice(2)))
+    await eventually(
+      async () => new Set(await links()),
+      new Set(PAGES.map(([name]) => name)),
+      'every page of the menu must be covered',
+    )
     await go(page, 'iceberg')
     await page.getByText('iceberg.location').waitFor()
     await page.route('**/api/v1/iceberg', (route) => route.fulfill({ json: FAILED_EXPORT }))

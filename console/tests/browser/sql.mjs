@@ -1,8 +1,9 @@
 // SQL on the query page.
-import { equal, match } from 'node:assert/strict'
+import { equal } from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
-import { go, isAnswered, withPage } from './browser.mjs'
+import { go, isAnswered, reload, withPage } from './browser.mjs'
 import { DATABASE, HOSTILE, HOSTS } from './node.mjs'
+import { eventually } from './waiting.mjs'
 
 const MEANS = `SELECT toStartOfInterval(time, $interval) AS bucket, host, avg(usage) AS usage
 FROM cpu WHERE $time GROUP BY bucket, host ORDER BY bucket, host`
@@ -19,18 +20,18 @@ export const sql_is_charted_and_kept_in_links_and_history = (browser, node) =>
     await page.getByRole('button', { name: 'Run' }).click()
     await isAnswered(page)
     await page.getByRole('img', { name: `${HOSTS} lines over time` }).waitFor()
-    match(page.url(), /lang=sql/)
+    await eventually(() => page.url(), /lang=sql/)
 
     await go(page, 'query', { db: DATABASE, q: 'SELECT count(usage) FROM cpu' })
     await page.getByRole('columnheader', { name: 'count' }).waitFor()
-    equal(await language(page).inputValue(), 'influxql')
+    await eventually(() => language(page).inputValue(), 'influxql')
     await page.getByRole('button', { name: 'History' }).click()
     await page.getByRole('dialog').getByText('avg(usage)').click()
     await page.getByRole('columnheader', { name: 'bucket' }).waitFor()
 
     await go(page, 'query')
-    await page.reload()
-    equal(await language(page).inputValue(), 'sql')
+    await reload(page)
+    await eventually(() => language(page).inputValue(), 'sql')
   })
 
 export const sql_values_are_shown_and_downloaded_exactly = (browser, node) =>

@@ -1,10 +1,11 @@
 // The editor of tasks: templates, drafts and what is saved.
-import { deepEqual, equal, match } from 'node:assert/strict'
+import { deepEqual, equal } from 'node:assert/strict'
 import { button, field, submit } from './admin.mjs'
-import { go } from './browser.mjs'
-import { DB, eventually, setting, tree } from './exploring.mjs'
+import { follow, go } from './browser.mjs'
+import { DB, setting, tree } from './exploring.mjs'
 import { DATABASE } from './node.mjs'
 import { call, isSaved, NAME, SCRIPT, script, storedTasks, withTasks } from './task-page.mjs'
+import { eventually } from './waiting.mjs'
 
 export const saving_a_task_sends_only_changes_and_asks_before_it_overwrites = (browser, node) =>
   withTasks(browser, node, async (page) => {
@@ -18,8 +19,8 @@ export const saving_a_task_sends_only_changes_and_asks_before_it_overwrites = (b
     await isSaved(page)
     await button(page, 'Pause').click()
     await button(page, 'Resume').waitFor()
-    equal(await field(page, ' ?Active').isChecked(), false)
-    equal(await button(page, 'Run now…').isDisabled(), true)
+    await eventually(() => field(page, ' ?Active').isChecked(), false)
+    await eventually(() => button(page, 'Run now…').isDisabled(), true)
     await button(page, 'Resume').click()
     await button(page, 'Pause').waitFor()
 
@@ -29,7 +30,7 @@ export const saving_a_task_sends_only_changes_and_asks_before_it_overwrites = (b
     await page.getByRole('heading', { name: 'Overview' }).waitFor()
     await call(node, 'PATCH', `/${id}`, { flux: `${SCRIPT} // theirs` })
     await go(page, 'tasks', { id })
-    equal(await script(page).inputValue(), mine)
+    await eventually(() => script(page).inputValue(), mine)
     await button(page, 'Save').click()
     await page.getByRole('dialog').getByText('// theirs').waitFor()
     await submit(page, 'Cancel')
@@ -42,8 +43,8 @@ export const saving_a_task_sends_only_changes_and_asks_before_it_overwrites = (b
 export const text_that_is_typed_while_a_task_is_saved_is_kept = (browser, node) =>
   withTasks(browser, node, async (page) => {
     await go(page, 'query', { db: DB, lang: 'flux', q: SCRIPT })
-    await page.getByRole('link', { name: 'Save as task' }).click()
-    equal(await script(page).inputValue(), SCRIPT)
+    await follow(page.getByRole('link', { name: 'Save as task' }))
+    await eventually(() => script(page).inputValue(), SCRIPT)
     deepEqual(await storedTasks(node), [])
     await page.route('**/api/v2/tasks', async (route) => {
       await script(page).fill(`${SCRIPT} // later`)
@@ -51,7 +52,7 @@ export const text_that_is_typed_while_a_task_is_saved_is_kept = (browser, node) 
     })
     await button(page, 'Create task').click()
     await page.getByRole('heading', { name: NAME }).waitFor()
-    equal(await script(page).inputValue(), `${SCRIPT} // later`)
+    await eventually(() => script(page).inputValue(), `${SCRIPT} // later`)
     equal((await storedTasks(node))[0].flux, SCRIPT)
     await button(page, 'Discard changes').click()
     await eventually(() => script(page).inputValue(), SCRIPT)
@@ -65,9 +66,9 @@ export const the_draft_of_a_new_task_survives_the_choice_of_another_database = (
     await go(page, 'query', { db: DATABASE })
     await tree(page).waitFor()
     await go(page, 'tasks', { new: 'downsampling' })
-    equal(await script(page).inputValue(), SCRIPT)
+    await eventually(() => script(page).inputValue(), SCRIPT)
 
     await button(page, 'Discard changes').click()
     await setting(page, 'Database').waitFor()
-    match(await script(page).inputValue(), new RegExp(`from\\(bucket: "${DATABASE}"`))
+    await eventually(() => script(page).inputValue(), new RegExp(`from\\(bucket: "${DATABASE}"`))
   })

@@ -1,8 +1,9 @@
 // Helpers for the tests of the Tasks page.
 import { button, submit } from './admin.mjs'
-import { go } from './browser.mjs'
+import { follow, go } from './browser.mjs'
 import { DB, nanoseconds, setting, withExplorer, write } from './exploring.mjs'
 import { HOSTILE } from './node.mjs'
+import { isRendered, isSettled } from './waiting.mjs'
 
 export const NAME = `${HOSTILE} of the editor's tests`
 const BUCKET = JSON.stringify(DB)
@@ -44,13 +45,15 @@ export async function replace(page, ...pairs) {
 
 export async function startFromTemplate(page) {
   await go(page, 'tasks')
-  await page.getByRole('link', { name: 'New task' }).click()
+  await follow(page.getByRole('link', { name: 'New task' }))
   await setting(page, 'Database').selectOption(DB)
   await page.waitForURL(/db=/)
+  await isRendered(page)
   await replace(page, [/name: "[^"]*"/, `name: "${NAME}"`], ['"measurement"', '"m"'], ['"field"', '"v"'])
 }
 
 export async function runNow(page, outcome) {
+  await isSettled(page)
   const count = await runs(page).count()
   await button(page, 'Run now…').click()
   await page.getByRole('dialog').getByText('really writes').waitFor()

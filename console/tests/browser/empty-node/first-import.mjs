@@ -1,6 +1,7 @@
 // The first minute of a new user.
 import { equal, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
+import { follow } from '../browser.mjs'
 import { answer, dropFile } from '../importing.mjs'
 import { withConsole } from '../session.mjs'
 
@@ -18,7 +19,7 @@ export async function a_dropped_file_becomes_a_chart_in_seven_clicks(browser, no
       // Dropping the file counts as a click.
       for (const type of ['pointerdown', 'drop']) addEventListener(type, () => globalThis.clicks++, true)
     })
-    await page.getByRole('link', { name: 'Import a CSV file' }).click()
+    await follow(page.getByRole('link', { name: 'Import a CSV file' }))
     await dropFile(page, 'weather.csv', ['measured at,city,temperature', ...ROWS].join('\n'))
     await answer(page, 'Time zone: UTC')
     await page.getByRole('textbox', { name: 'New database' }).click()
@@ -30,7 +31,7 @@ export async function a_dropped_file_becomes_a_chart_in_seven_clicks(browser, no
     equal((await node.query('SHOW DATABASES')).results[0].series?.[0].values?.flat().includes(DATABASE) ?? false, false)
     await dialog.getByRole('button', { name: 'Create database and write' }).click()
     await page.getByText('48 points written.').waitFor()
-    await page.getByRole('link', { name: 'Show chart' }).click()
+    await follow(page.getByRole('link', { name: 'Show chart' }))
     await page.locator('.uplot canvas').first().waitFor()
     const clicks = await page.evaluate(() => globalThis.clicks)
     ok(clicks > 0 && clicks <= MAX_CLICKS, `${clicks} clicks`)

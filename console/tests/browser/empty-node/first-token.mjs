@@ -1,8 +1,9 @@
 // The way from a new node without authentication to its first token.
-import { deepEqual, equal } from 'node:assert/strict'
+import { deepEqual } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, field, queryRows, submit, typePassword } from '../admin.mjs'
-import { withPage } from '../browser.mjs'
+import { follow, withPage } from '../browser.mjs'
+import { assertAbsent } from '../waiting.mjs'
 
 export async function first_token_asks_for_an_admin_before_its_form(browser, node) {
   if (node.user) return 'a node with authentication has an admin'
@@ -11,12 +12,11 @@ export async function first_token_asks_for_an_admin_before_its_form(browser, nod
   return withPage(browser, node.url, async (page) => {
     const notice = page.getByRole('region', { name: 'Authentication' })
     await notice.getByText('enabled = true').waitFor()
-    await notice.getByRole('link', { name: 'tokens' }).click()
+    await follow(notice.getByRole('link', { name: 'tokens' }))
 
     const dialog = page.getByRole('dialog')
     await button(page, 'New token…').click()
-    await dialog.getByText('admin exists and is no admin').waitFor()
-    equal(await dialog.getByRole('checkbox').count(), 0)
+    await assertAbsent(dialog.getByRole('checkbox'), { after: dialog.getByText('admin exists and is no admin') })
     await assertAccessible(page, 'token-admin')
 
     await field(dialog, 'Name').fill('owner')

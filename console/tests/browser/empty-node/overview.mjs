@@ -4,8 +4,9 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, field, queryRows, tile, typePassword } from '../admin.mjs'
-import { go, withPage } from '../browser.mjs'
+import { go, reload, withPage } from '../browser.mjs'
 import { withConsole } from '../session.mjs'
+import { assertAbsent, eventually } from '../waiting.mjs'
 
 function runInShell(command, { user, password }) {
   // In a terminal, curl would prompt for the password.
@@ -21,11 +22,12 @@ export const empty_overview_shows_commands_that_send_the_first_point = (browser,
     const commands = (await page.locator('.first .command code').first().textContent()).split('\n')
     await runInShell(commands[0], node)
     await page.getByRole('heading', { name: 'No points yet' }).waitFor()
-    equal(await page.locator('.first .command code').first().textContent(), commands[1])
+    await eventually(() => page.locator('.first .command code').first().textContent(), commands[1])
     await runInShell(commands[1], node)
-    await page.reload()
-    await page.getByRole('row', { name: 'demo' }).locator('[data-label=Rows]', { hasText: /^1/ }).waitFor()
-    equal(await csvLink.count(), 0)
+    await reload(page)
+    await assertAbsent(csvLink, {
+      after: page.getByRole('row', { name: 'demo' }).locator('[data-label=Rows]', { hasText: /^1/ }),
+    })
   }).finally(() => node.query('DROP DATABASE demo'))
 
 export async function first_admin_is_created_in_a_form(browser, node) {

@@ -11,16 +11,16 @@ import {
   ODD,
   openAlert,
   preview,
-  RUN_LIMIT,
   save,
   select,
   seriesRow,
   showAfterRuns,
   withAlerts,
 } from '../alert-page.mjs'
-import { go, isAnswered } from '../browser.mjs'
-import { DB, editor, eventually, nanoseconds, write } from '../exploring.mjs'
+import { follow, go, isAnswered } from '../browser.mjs'
+import { DB, editor, nanoseconds, write } from '../exploring.mjs'
 import { call } from '../task-page.mjs'
+import { eventually, isSettled } from '../waiting.mjs'
 
 const minutesAgo = (minutes) => nanoseconds(Date.now() - minutes * 60_000)
 const subjects = (page, name) => seriesRow(page, name).locator('th').allTextContents()
@@ -95,13 +95,13 @@ export const alert_form_lists_what_it_leaves_out_of_a_chart_and_offers_an_offset
     )
     const q = `SELECT derivative(max(bytes), 1s) FROM net WHERE $time AND host =~ /^web/ AND link != 'down' GROUP BY time(1m)`
     await go(page, 'query', { db: DB, q })
-    await page.getByRole('link', { name: 'Alert on this…' }).click()
+    await follow(page.getByRole('link', { name: 'Alert on this…' }))
 
     const leftOut = page.getByRole('region', { name: 'Left out' }).getByRole('listitem')
     await eventually(() => leftOut.allInnerTexts(), ['derivative(max(bytes), 1s)', 'link: all but down'])
     await preview(page).getByText('1 series matches.').waitFor()
     await input(page, 'Value').fill('30')
-    match(await shownScript(page), /where: \(r\) => r\["host"\] =~ \/\^web\/,/)
+    await eventually(() => shownScript(page), /where: \(r\) => r\["host"\] =~ \/\^web\/,/)
 
     const hint = preview(page).getByText(/The newest point is 2\d min old/)
     await hint.waitFor()
@@ -130,7 +130,7 @@ export const alert_form_notices_that_its_receiver_has_been_allowed = (browser, n
 
     await page.unroute(origins)
     await button(page, 'Send a test').waitFor()
-    equal(await button(page, 'Create alert').isEnabled(), true)
+    await eventually(() => button(page, 'Create alert').isEnabled(), true)
     doesNotMatch(await form(page).innerText(), /allowed_origins|does not answer/)
   })
 
@@ -157,7 +157,7 @@ export async function alert_is_charted_paused_resumed_and_taken_over_from_the_li
     await submit(page, 'Take over')
     await call(node, 'POST', `/${id}/runs`)
     await showAfterRuns(page, node)
-    await hot.getByText('1 firing').waitFor(RUN_LIMIT)
+    await hot.getByText('1 firing').waitFor()
     await seriesRow(page, 'Hot').getByRole('link').waitFor()
 
     const status = async () => (await call(node, 'GET', `/${id}`)).status
@@ -167,7 +167,7 @@ export async function alert_is_charted_paused_resumed_and_taken_over_from_the_li
     await button(hot, 'Resume').click()
     await eventually(status, 'active')
 
-    await seriesRow(page, 'Hot').getByRole('link').click()
+    await follow(seriesRow(page, 'Hot').getByRole('link'))
     await isAnswered(page)
     await page.locator('.uplot').waitFor()
     const [, room] = /"room" = '(.*)'/.exec(await editor(page).inputValue())
@@ -218,7 +218,7 @@ export const alert_form_ignores_the_tags_that_hold_a_state_and_warns_where_that_
     await eventually(() => subjects(page, 'Down'), ['http_response result_code server=blog'])
 
     // The chart has the points from before the failure too.
-    await seriesRow(page, 'Down').getByRole('link').click()
+    await follow(seriesRow(page, 'Down').getByRole('link'))
     await page
       .getByRole('status')
       .getByText(/^2 rows/)
@@ -235,6 +235,7 @@ export const alert_that_is_stored_ignores_state_tags_only_once_its_owner_agrees 
     await go(page, 'alerts', { id })
     await preview(page).getByText('4 series match.').waitFor()
     await button(page, 'Ignore these tags').waitFor()
+    await isSettled(page)
     doesNotMatch(await shownScript(page), /ignoreTags/)
     await assertAccessible(page, 'alert-suggestion', { auditsPhone: true })
 
@@ -254,11 +255,12 @@ export const alert_form_says_which_field_of_a_probe_shows_an_outage = (browser, 
     await eventually(() => select(page, 'Field').inputValue(), 'result_code')
     await select(page, 'Field').selectOption('http_response_code')
     const advice = form(page).getByText('A probe that times out')
-    match(await advice.innerText(), /502 .* “response_status_code”/)
+    await eventually(() => advice.innerText(), /502 .* “response_status_code”/)
     await assertAccessible(page, 'alert-probe', { auditsPhone: true })
 
     await select(page, 'Measurement').selectOption({ label: 'net_response' })
     await eventually(() => select(page, 'Field').inputValue(), 'result_code')
+    await isSettled(page)
     doesNotMatch(await advice.innerText(), /502/)
   })
 

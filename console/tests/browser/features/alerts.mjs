@@ -12,7 +12,6 @@ import {
   openAlert,
   organizationPath,
   preview,
-  RUN_LIMIT,
   save,
   secretNames,
   select,
@@ -21,9 +20,10 @@ import {
   withAlerts,
   writeValues,
 } from '../alert-page.mjs'
-import { go } from '../browser.mjs'
-import { DB, eventually, nanoseconds, tree } from '../exploring.mjs'
+import { follow, go } from '../browser.mjs'
+import { DB, nanoseconds, tree } from '../exploring.mjs'
 import { call, callApi, script } from '../task-page.mjs'
+import { assertAbsent, eventually, isSettled } from '../waiting.mjs'
 
 const KEY = 'key-of-the-webhook'
 
@@ -32,13 +32,13 @@ export const alert_is_made_from_a_chart_in_seven_steps_and_is_shown_firing_and_e
     await tree(page).getByRole('button', { name: 'air' }).click()
     await page.locator('.uplot').waitFor()
 
-    await page.getByRole('link', { name: 'Alert on this…' }).click()
+    await follow(page.getByRole('link', { name: 'Alert on this…' }))
     await input(page, 'Value').fill('30')
     await select(page, 'Send to').selectOption('webhook')
     await input(page, 'URL').fill(`${receiver.origin}/${KEY}`)
     await input(page, 'Name').fill(ODD)
     await button(page, 'Send a test').click()
-    await page.getByText('The receiver has accepted the message.').waitFor(RUN_LIMIT)
+    await page.getByText('The receiver has accepted the message.').waitFor()
     deepEqual([await alertTasks(node), await secretNames(node)], [[], []], 'the test leaves nothing behind')
     await preview(page).getByText('2 series match. Right now, 1 is above 30.').waitFor()
     await preview(page).locator('.uplot').waitFor()
@@ -51,10 +51,13 @@ export const alert_is_made_from_a_chart_in_seven_steps_and_is_shown_firing_and_e
     deepEqual([test.text, firing.path, firing.alert], ['A test from HyperbyteDB', `/${KEY}`, ODD])
     ok(firing.text.includes(`FIRING ${subject}: 35`), firing.text)
     await card(page, ODD).getByText('1 firing').waitFor()
-    const [name, state, value, , message] = await seriesRow(page, ODD).locator('th, td').allTextContents()
-    deepEqual([name, state, value, message], [subject, 'firing', '35', 'delivered'])
+    const shownSeries = async () => {
+      const [name, state, value, , message] = await seriesRow(page, ODD).locator('th, td').allTextContents()
+      return [name, state, value, message]
+    }
+    await eventually(shownSeries, [subject, 'firing', '35', 'delivered'])
+    await assertAbsent(page.locator('img'), { after: seriesRow(page, ODD) })
     equal((await page.content()).includes(KEY), false)
-    equal(await page.locator('img').count(), 0)
     await go(page, 'overview')
     await tile(page, 'Alerts', /^1 firing/).waitFor()
 
@@ -70,7 +73,7 @@ export const alert_is_made_from_a_chart_in_seven_steps_and_is_shown_firing_and_e
     // It opens in the form again, where a new URL leaves the old secret alone.
     const [oldSecret] = await secretNames(node)
     await openAlert(page, ODD)
-    equal(await select(page, 'Secret').inputValue(), oldSecret)
+    await eventually(() => select(page, 'Secret').inputValue(), oldSecret)
     await form(page).getByText('room:').click()
     await form(page).getByRole('checkbox', { name: ODD }).check()
     await preview(page).getByText('1 series matches.').waitFor()
@@ -100,7 +103,7 @@ export const alert_that_cannot_send_or_run_says_so = (browser, node) =>
 
     // A receiver that is added later hears of what fires already.
     await openAlert(page, 'Hot')
-    await page.getByRole('link', { name: 'Script and runs' }).click()
+    await follow(page.getByRole('link', { name: 'Script and runs' }))
     await button(page, 'Set a secret…').click()
     await field(page.getByRole('dialog'), 'Name').fill('webhook')
     await field(page.getByRole('dialog'), 'Value').fill(`${receiver.origin}/${KEY}`)
@@ -126,7 +129,7 @@ export const alert_that_cannot_send_or_run_says_so = (browser, node) =>
     await page
       .getByRole('alert')
       .getByText(/^Not delivered.*404/)
-      .waitFor(RUN_LIMIT)
+      .waitFor()
     await save(page, 'Create alert')
 
     const create = (name, rest) => {
@@ -141,13 +144,14 @@ export const alert_that_cannot_send_or_run_says_so = (browser, node) =>
     const states = () => page.locator('.alert > header').allInnerTexts()
     const expected = ['Broken\nfailing', 'Silent\n2 firing, not delivered', 'Hot\npaused', 'Lost\nunknown']
     await eventually(states, expected)
-    match(await card(page, 'Lost').innerText(), /cannot be read: .*missing/)
+    await eventually(() => card(page, 'Lost').innerText(), /cannot be read: .*missing/)
     await assertAccessible(page, 'alerts-trouble', { auditsPhone: true })
 
     await openAlert(page, 'Broken')
-    equal(await script(page).inputValue(), broken.flux)
+    await eventually(() => script(page).inputValue(), broken.flux)
     await go(page, 'tasks', { id: (await alertTasks(node)).find(({ name }) => name === 'Silent').id })
     await page.getByText(/^Not delivered: \d+ in all.*last status 404/).waitFor()
+    await isSettled(page)
     equal((await page.content()).includes(KEY), false)
   })
 
@@ -171,6 +175,7 @@ export const alert_lists_no_series_that_a_fast_clock_has_left_at_the_time_of_its
 
     await showAfterRuns(page, node)
     await seriesRow(page, 'Hot').first().waitFor()
+    await isSettled(page)
     deepEqual(await seriesRow(page, 'Hot').locator('th').allTextContents(), ['current'])
   })
 
@@ -184,7 +189,7 @@ export const alert_test_shows_its_outcome_even_if_its_task_and_secret_cannot_be_
     await input(page, 'URL').fill(`${receiver.origin}/${KEY}`)
 
     await button(page, 'Send a test').click()
-    await page.getByText('The receiver has accepted the message.').waitFor(RUN_LIMIT)
+    await page.getByText('The receiver has accepted the message.').waitFor()
     const [secret] = await secretNames(node)
     const [{ id }] = await alertTasks(node)
     await page.getByText(`hyperbytedb influx task delete --id ${id}`).waitFor()
@@ -192,7 +197,7 @@ export const alert_test_shows_its_outcome_even_if_its_task_and_secret_cannot_be_
 
     receiver.status = 404
     await button(page, 'Send a test').click()
-    await page.getByText(/^Not delivered.*404/).waitFor(RUN_LIMIT)
+    await page.getByText(/^Not delivered.*404/).waitFor()
   })
 
 export async function alert_form_offers_an_owner_no_receiver_and_needs_the_bucket_of_the_state(browser, node) {

@@ -1,9 +1,9 @@
 // What cells show with the fewest clicks, and whether it can be read. The range is fixed, so no test depends on the clock.
-import { equal, ok } from 'node:assert/strict'
 import { button, field } from '../admin.mjs'
-import { go, isAnswered } from '../browser.mjs'
+import { go, isAnswered, reload } from '../browser.mjs'
 import { call, cellOf, inRows, withDashboards } from '../dashboard-page.mjs'
-import { DB, eventually, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
+import { DB, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
+import { assertAbsent, eventually } from '../waiting.mjs'
 
 const HOUR_MS = 3_600_000
 const END = Date.parse('2026-01-05T12:00:00Z')
@@ -80,8 +80,7 @@ export function new_gauge_shows_the_newest_series_and_its_age_in_each_language(b
     const preview = page.getByRole('article')
     const showsNewestCharge = async () => {
       await preview.getByRole('img', { name: '40, on a scale' }).waitFor()
-      await preview.getByText('on_battery, one of 3 series').waitFor()
-      equal(await preview.locator('.doubtful').count(), 0)
+      await assertAbsent(preview.locator('.doubtful'), { after: preview.getByText('on_battery, one of 3 series') })
     }
     await button(page, 'New cell').click()
     await field(page, 'Kind').selectOption('Gauge')
@@ -110,7 +109,7 @@ export function last_values_of_several_sensors_are_bars_on_the_query_page_in_eac
   return withPoints(browser, node, lines, async (page) => {
     for (const lang of ['influxql', 'sql', 'flux']) {
       await go(page, 'query', { db: DB, range: lastHours(1) })
-      await page.reload()
+      await reload(page)
       await setting(page, 'Language').selectOption(lang)
       await button(tree(page), 'tt').click()
       await setting(page, 'Function').selectOption('last')
@@ -126,7 +125,7 @@ export function gauge_from_the_query_page_shows_the_last_value_and_not_a_mean(br
 
   const test = async (page) => {
     await go(page, 'query', { db: DB, range: lastHours(720) })
-    await page.reload()
+    await reload(page)
     await button(tree(page), 'cold').click()
     await isAnswered(page)
 
@@ -168,8 +167,9 @@ export function value_of_a_silent_sensor_is_missing_or_has_its_age(browser, node
     await cellOf(page, 'today')
       .getByText(/^From .* ago, 2026-01-02 00:00$/)
       .waitFor()
-    await cellOf(page, 'quiet').getByRole('img', { name: '5, on a scale' }).waitFor()
-    equal(await cellOf(page, 'quiet').locator('.cell-remark').count(), 0)
+    await assertAbsent(cellOf(page, 'quiet').locator('.cell-remark'), {
+      after: cellOf(page, 'quiet').getByRole('img', { name: '5, on a scale' }),
+    })
   })
 }
 
@@ -249,15 +249,18 @@ export function states_and_tables_fit_their_cells_and_a_unit_survives_a_change_o
     await doors.getByRole('img', { name: /^garage: 0 changes, and last open, as of .* ago$/ }).waitFor()
     await doors.getByText(/^open, as of .* ago$/).waitFor()
     await doors.getByText('2025-12-29 12:00').waitFor()
-    const frame = await doors.boundingBox()
-    const legend = await doors.locator('.state-legend').boundingBox()
-    ok(legend.y + legend.height <= frame.y + frame.height, 'the legend is hidden')
-    equal(await doors.locator('.state-rows').evaluate((rows) => rows.scrollHeight - rows.clientHeight), 0)
+    const showsLegend = async () => {
+      const frame = await doors.boundingBox()
+      const legend = await doors.locator('.state-legend').boundingBox()
+      return legend.y + legend.height <= frame.y + frame.height
+    }
+    await eventually(showsLegend, true, 'the legend is hidden')
+    await eventually(() => doors.locator('.state-rows').evaluate((rows) => rows.scrollHeight - rows.clientHeight), 0)
 
     await eventually(async () => (await tableRows(page))[0]?.at(-1), '0.319 m³')
     await cellOf(page, 'water').getByRole('grid').press('End')
     const room = page.getByRole('gridcell', { name: 'bedroom_north' })
-    equal(await room.evaluate((text) => text.scrollWidth - text.clientWidth), 0)
+    await eventually(() => room.evaluate((text) => text.scrollWidth - text.clientWidth), 0)
 
     await button(page, 'Menu of total').click()
     await setting(page, 'Kind').selectOption('Single value')
@@ -273,7 +276,7 @@ export function builder_gives_the_same_sums_in_each_language_and_shows_its_inter
     async (page) => {
       await go(page, 'query', { db: DB, measurement: 'rain', range: lastHours(720) })
       await setting(page, 'Function').selectOption('sum')
-      equal(await setting(page, 'Interval').locator(':checked').textContent(), 'auto (3h)')
+      await eventually(() => setting(page, 'Interval').locator(':checked').textContent(), 'auto (3h)')
 
       const showsSums = async (column, sums) => {
         const heading = page.getByRole('grid').getByRole('columnheader', { name: column, exact: true })

@@ -1,10 +1,11 @@
 // Making a dashboard from nothing, and editing and arranging its cells.
-import { equal, match } from 'node:assert/strict'
+import { match } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, field, submit } from '../admin.mjs'
-import { go } from '../browser.mjs'
+import { follow, go } from '../browser.mjs'
 import { call, cellNames, cellOf, cellWith, inRows, reading, withDashboards } from '../dashboard-page.mjs'
-import { DB, editor, eventually, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
+import { DB, editor, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
+import { eventually, isSettled } from '../waiting.mjs'
 
 const HOUR_MS = 3_600_000
 /** Noon in Berlin, two days after a day of 23 hours. */
@@ -51,6 +52,7 @@ async function chooseDailyIncrease(page) {
 async function readingsOf(page, name) {
   const plot = cellOf(page, name).locator('[aria-busy=false] .u-over')
   await plot.scrollIntoViewIfNeeded()
+  await isSettled(page)
   const { x, y, width, height } = await plot.boundingBox()
 
   const readings = new Set()
@@ -116,11 +118,12 @@ export function dashboard_of_a_home_is_made_from_nothing_and_has_its_numbers_acr
     await makeHome(page)
 
     const gauge = cellOf(page, 'Freezer').getByRole('img', { name: '-12 °C, on a scale from -15 to 0' })
-    equal(
-      await gauge
-        .locator('path')
-        .last()
-        .evaluate(({ style }) => style.stroke),
+    await eventually(
+      () =>
+        gauge
+          .locator('path')
+          .last()
+          .evaluate(({ style }) => style.stroke),
       'rgb(220, 78, 88)',
     )
     await cellOf(page, 'Today').getByText('12.0 kWh').waitFor()
@@ -136,8 +139,8 @@ export function dashboard_of_a_home_is_made_from_nothing_and_has_its_numbers_acr
     // Another browser has not chosen a range.
     await page.evaluate(() => localStorage.clear())
     await go(page, 'dashboards')
-    await page.getByRole('link', { name: 'Home' }).click()
-    equal(await setting(page, 'Time range').inputValue(), 'this-month')
+    await follow(page.getByRole('link', { name: 'Home' }))
+    await eventually(() => setting(page, 'Time range').inputValue(), 'this-month')
 
     await page.clock.setFixedTime(Date.parse('2026-03-30T10:00:00Z'))
     await setting(page, 'Time range').selectOption('Yesterday')
@@ -171,8 +174,7 @@ export function value_of_a_variable_with_quotes_and_escapes_finds_its_points_in_
   return withLines(browser, node, lines, async (page) => {
     const variables = [{ name: 'room', type: 'constant', values: [odd] }]
     await go(page, 'dashboards', { id: (await call(node, 'POST', '', { name: 'Rooms', charts, variables })).id })
-    for (const name of ['influxql', 'sql', 'flux'])
-      await cellOf(page, name).getByText('11', { exact: true }).waitFor({ timeout: 60_000 })
+    for (const name of ['influxql', 'sql', 'flux']) await cellOf(page, name).getByText('11', { exact: true }).waitFor()
 
     const advice = await cellOf(page, 'pattern').getByText('Write').textContent()
     const [, right, wrong] = /Write (.*) instead of (.*)\./.exec(advice)
@@ -206,7 +208,7 @@ export function editor_changes_only_what_the_user_changes_and_asks_before_that_i
     await field(page, 'Right unit').fill('W')
     await cellOf(page, 'chart').locator('.u-axis').nth(2).waitFor()
 
-    await page.getByRole('link', { name: 'Query', exact: true }).click()
+    await follow(page.getByRole('link', { name: 'Query', exact: true }))
     await submit(page, 'Keep editing')
     await button(page, 'Save').click()
 

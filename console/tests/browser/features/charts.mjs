@@ -1,9 +1,10 @@
 // What the charts and the table really show, read from the canvas.
-import { deepEqual, equal, ok } from 'node:assert/strict'
+import { ok } from 'node:assert/strict'
 import { assertAccessible, PHONE } from '../accessibility.mjs'
-import { DB, eventually, nanoseconds, tableRows, tree, withExplorer, write } from '../exploring.mjs'
-import { go } from '../browser.mjs'
+import { DB, nanoseconds, tableRows, tree, withExplorer, write } from '../exploring.mjs'
+import { go, isAnswered } from '../browser.mjs'
 import { HOSTILE } from '../node.mjs'
+import { eventually, isSettled } from '../waiting.mjs'
 
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000
@@ -84,14 +85,17 @@ export const results_disclose_merged_times_line_breaks_and_separate_scales = (br
     async (page) => {
       await go(page, 'query', { db: DB, q: 'SELECT v FROM fast' })
       await page.getByText('The chart omits 2 values').waitFor()
-      equal((await tableRows(page)).length, 4)
+      await eventually(async () => (await tableRows(page)).length, 4)
       await go(page, 'query', { db: DB, q: 'SELECT v FROM huge' })
       await page.getByText('too large or too small').waitFor()
       await go(page, 'query', { db: DB, q: 'SELECT text FROM log' })
       await eventually(() => tableRows(page), [['1970-01-01T00:00:00Z', 'first↵second']])
       await go(page, 'query', { db: DB, q: 'SELECT * FROM host' })
       await page.locator('.uplot').nth(1).waitFor()
-      deepEqual(await page.locator('.u-series:not(:first-child) .u-label').allTextContents(), ['bytes', 'percent'])
+      await eventually(
+        () => page.locator('.u-series:not(:first-child) .u-label').allTextContents(),
+        ['bytes', 'percent'],
+      )
     },
     { timezoneId: 'UTC' },
   )
@@ -102,6 +106,7 @@ export const phone_shows_the_chart_without_scrolling_and_a_ranking_as_bars = (br
   const points = Object.entries(hosts).flatMap(([host, load]) => series(9, MINUTE_MS, () => `m,host=${host} v=${load}`))
   const test = async (page) => {
     await tree(page).getByRole('button', { name: 'm', exact: true }).click()
+    await isAnswered(page)
     const { y } = await page.locator('.u-over').boundingBox()
     ok(y + VISIBLE_CHART_PX < PHONE.height, `the chart begins at ${y}`)
     await page.getByRole('button', { name: 'Show measurements and fields' }).click()
@@ -109,8 +114,8 @@ export const phone_shows_the_chart_without_scrolling_and_a_ranking_as_bars = (br
 
     await go(page, 'query', { db: DB, q: 'SELECT mean(v) FROM m GROUP BY host' })
     await eventually(() => page.locator('.bars .label').allTextContents(), [HOSTILE, 'small'])
-    const [long, short] = await page.locator('.track > span').evaluateAll((bars) => bars.map((bar) => bar.offsetWidth))
-    equal(Math.round(long / short), 4)
+    const ratio = ([long, short]) => Math.round(long.offsetWidth / short.offsetWidth)
+    await eventually(() => page.locator('.track > span').evaluateAll(ratio), 4)
     await assertAccessible(page, 'ranking')
   }
   return withExplorer(browser, node, () => write(node, points), test, { viewport: PHONE })
@@ -126,13 +131,14 @@ export const legend_fits_a_phone_and_keeps_the_ends_of_long_names = (browser, no
     const end = page.locator('.u-legend .end', { hasText: 'kitchen' })
     await end.waitFor()
     await page.locator('.u-over').hover()
+    await isSettled(page)
 
     const middle = await page.locator('.u-legend .middle', { hasText: /^kitchen/ }).boundingBox()
     ok(middle.width > 60, `only ${middle.width} pixels show what tells the line apart`)
 
     const { x, width } = await end.boundingBox()
     ok(x > 0 && x + width < PHONE.width, `the end of the name is at ${x + width}`)
-    equal(await page.locator('.u-legend').evaluate((legend) => legend.scrollWidth - legend.clientWidth), 0)
+    await eventually(() => page.locator('.u-legend').evaluate((legend) => legend.scrollWidth - legend.clientWidth), 0)
   }
 
   return withExplorer(browser, node, () => write(node, lines), test, { viewport: PHONE })

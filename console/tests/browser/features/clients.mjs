@@ -1,7 +1,7 @@
 // The list of the clients that write.
 import { ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
-import { go } from '../browser.mjs'
+import { follow, go } from '../browser.mjs'
 import { DATABASE, HOSTILE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
 
@@ -20,7 +20,7 @@ export async function overview_leads_to_a_client_with_a_problem_and_its_token_sh
   ok((await fetch(`${node.url}/api/v2/write?bucket=${DATABASE}&precision=s`, reset)).ok)
 
   const test = async (page) => {
-    await page.getByRole('link', { name: /had a problem/ }).click()
+    await follow(page.getByRole('link', { name: /had a problem/ }))
     const first = page.getByRole('row').nth(1)
     for (const text of [HOSTILE, 'token porch', 'precision=s', 'time * 1000000000', node.url, 'cannot be parsed'])
       await first.getByText(text).waitFor()

@@ -2,8 +2,9 @@
 import { doesNotMatch, equal, match } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, submit } from '../admin.mjs'
-import { go } from '../browser.mjs'
+import { follow, go } from '../browser.mjs'
 import { withConsole } from '../session.mjs'
+import { eventually, isSettled } from '../waiting.mjs'
 
 const DB = 'rollup "tests"'
 const QUOTED_DB = '"rollup \\"tests\\""'
@@ -33,7 +34,7 @@ const row = (page, name) => page.getByRole('row', { name: new RegExp(`^${name} S
 async function backfillOutcome(page, name) {
   const cell = row(page, name).locator('[data-label="Backfill"]')
   // An idle node looks for new backfills every `continuous_queries.run_interval`.
-  await cell.filter({ hasNotText: /^(none|waiting|running)/ }).waitFor({ timeout: 60_000 })
+  await cell.filter({ hasNotText: /^(none|waiting|running)/ }).waitFor()
   return cell.innerText()
 }
 
@@ -43,7 +44,7 @@ export const the_template_of_a_continuous_query_computes_old_points = (browser, 
       await go(page, 'query', { db: DB })
       await page.getByRole('region', { name: 'Measurements' }).waitFor()
       await go(page, 'continuous')
-      await page.getByRole('link', { name: 'New continuous query' }).click()
+      await follow(page.getByRole('link', { name: 'New continuous query' }))
       await page.getByText('Click Run to review and confirm it').waitFor()
       const editor = page.getByLabel('Statements')
       await editor.fill((await editor.inputValue()).replace('"measurement"', 'm'))
@@ -83,7 +84,10 @@ export const a_run_whose_points_are_rejected_shows_as_failing = (browser, node) 
         route.fulfill({ json: { continuous_queries: [runs] } }),
       )
       await go(page, 'continuous')
-      match(await row(page, 'rollup').locator('[data-label="State"]').innerText(), /^failing\s+partial write/)
+      await eventually(
+        () => row(page, 'rollup').locator('[data-label="State"]').innerText(),
+        /^failing\s+partial write/,
+      )
     })
   })
 
@@ -95,12 +99,12 @@ export const the_backfill_form_keeps_its_draft_and_confirmations_name_the_databa
       await go(page, 'continuous')
       await button(page, 'Backfill rollup').click()
       await period.fill('1d; DROP')
-      equal(await period.evaluate((input) => input.checkValidity()), false)
+      await eventually(() => period.evaluate((input) => input.checkValidity()), false)
       await period.fill('30d')
       await go(page, 'running')
       await period.waitFor({ state: 'detached' })
       await go(page, 'continuous')
-      equal(await period.inputValue(), '30d')
+      await eventually(() => period.inputValue(), '30d')
       await assertAccessible(page, 'continuous-backfill-form')
 
       await period.press('Enter')
@@ -129,6 +133,8 @@ export async function only_writers_are_offered_changes_to_continuous_queries(bro
         const test = async (page) => {
           await go(page, 'continuous')
           await page.getByText('Only administrators can see whether the scheduled runs succeed').waitFor()
+          await row(page, 'rollup').waitFor()
+          await isSettled(page)
           equal(await row(page, 'rollup').getByRole('button').count(), buttonCount)
           equal(await page.getByRole('link', { name: 'New continuous query' }).count(), Math.sign(buttonCount))
           equal(await page.getByRole('alert').count(), 0)

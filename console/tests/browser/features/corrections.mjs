@@ -2,10 +2,11 @@
 import { deepEqual, equal } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, field, quote, submit } from '../admin.mjs'
-import { go, isAnswered } from '../browser.mjs'
-import { DB, editor, eventually, nanoseconds, tableRows, withExplorer, write } from '../exploring.mjs'
+import { go, goBack, isAnswered } from '../browser.mjs'
+import { DB, editor, nanoseconds, tableRows, withExplorer, write } from '../exploring.mjs'
 import { HOSTILE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
+import { assertAbsent, eventually } from '../waiting.mjs'
 
 const MINUTE_MS = 60_000
 const ROOM = HOSTILE.replace(/[ =]/g, '\\$&')
@@ -97,7 +98,7 @@ export function spikes_are_removed_from_a_chart_and_restored_with_all_their_digi
     await notice(page, /Restored 1 reading.*Skipped 1 reading that somebody has overwritten/).waitFor()
     await eventually(spikesInResult, ['9007199254740993'])
     deepEqual(await stored(node), [...others, spikes[0], `air n=23i ${minutesAgo(100)}`].sort())
-    equal(await button(page, 'Undo').count(), 0)
+    await assertAbsent(button(page, 'Undo'), { after: notice(page, 'Restored 1 reading') })
   })
 }
 
@@ -138,7 +139,7 @@ export function removal_follows_the_charts_mapping_and_can_be_undone_after_a_los
     deepEqual([await stored(node), await stored(node, 'rollup')], [points, newest.sort()])
 
     await go(page, 'schema')
-    await page.goBack()
+    await goBack(page)
     await node.query(`ALTER RETENTION POLICY rollup ON ${quote(DB)} DURATION 3h SHARD DURATION 1h`)
     await undo(page, 'Restore 100 readings')
     await notice(page, /Restored 10 readings.*Skipped 90 readings that the retention policy/).waitFor()
@@ -156,7 +157,7 @@ export function refused_delete_names_the_command_and_only_administrators_can_rem
     const user = node.user && ` --user '${node.user}'`
     const statement = "'DELETE FROM air WHERE t = 85 AND room = '\\'''\\'''"
     const command = `hyperbytedb correct --url '${node.url}'${user} --db '${DB}' ${statement}`
-    equal(await page.locator('.command code').textContent(), command)
+    await eventually(() => page.locator('.command code').textContent(), command)
     await assertAccessible(page, 'delete-by-value')
     if (!node.user) return
 
@@ -165,8 +166,7 @@ export function refused_delete_names_the_command_and_only_administrators_can_rem
     const seesNoButton = async (ownersPage) => {
       await go(ownersPage, 'query', { db: DB, q: 'SELECT t FROM air' })
       await isAnswered(ownersPage)
-      await button(ownersPage, 'Download CSV').waitFor()
-      equal(await button(ownersPage, 'Remove readings…').count(), 0)
+      await assertAbsent(button(ownersPage, 'Remove readings…'), { after: button(ownersPage, 'Download CSV') })
     }
     await withConsole(browser, node, seesNoButton, { account }).finally(() => node.query('DROP USER owner'))
   })

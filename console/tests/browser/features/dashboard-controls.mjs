@@ -1,10 +1,11 @@
 // The variables, the time zone and the buttons above a dashboard's cells.
-import { equal, ok } from 'node:assert/strict'
+import { ok } from 'node:assert/strict'
 import { PHONE } from '../accessibility.mjs'
 import { button, field, submit } from '../admin.mjs'
 import { go } from '../browser.mjs'
 import { call, cellOf, cellWith, inRows, reading, withDashboards } from '../dashboard-page.mjs'
-import { DB, eventually, nanoseconds, setting, tableRows, withExplorer, write } from '../exploring.mjs'
+import { DB, nanoseconds, setting, tableRows, withExplorer, write } from '../exploring.mjs'
+import { eventually, isSettled } from '../waiting.mjs'
 
 const statement = (name, query) => ({
   kind: 'Single_Stat',
@@ -108,6 +109,7 @@ export function dashboard_on_a_phone_leaves_the_screen_to_its_cells_and_unfolds_
     await page.setViewportSize(PHONE)
     await go(page, 'dashboards', { id })
     await setting(page, 'room').waitFor()
+    await isSettled(page)
 
     const heading = await page.getByRole('heading', { name: 'Home' }).boundingBox()
     const height = (await cellOf(page, 'last').boundingBox()).y - heading.y
@@ -161,7 +163,7 @@ export function variable_lists_a_tag_of_another_policy_and_begins_with_its_defau
     await submit(page, 'Done')
 
     await shows(page, 'old', '2')
-    equal(await setting(page, 'site').locator('option').count(), 2)
+    await eventually(() => setting(page, 'site').locator('option').count(), 2)
     await eventually(async () => (await call(node, 'GET', `/${id}`)).variables[0]?.selected, ['south'])
   })
 }

@@ -3,9 +3,10 @@ import { deepEqual, equal, notEqual } from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, field, submit } from '../admin.mjs'
-import { go } from '../browser.mjs'
+import { follow, go, reload } from '../browser.mjs'
 import { call, cellNames, cellOf, cellWith, inRows, reading, withDashboards } from '../dashboard-page.mjs'
-import { DB, eventually, nanoseconds, setting, withExplorer, write } from '../exploring.mjs'
+import { DB, nanoseconds, setting, withExplorer, write } from '../exploring.mjs'
+import { assertAbsent, eventually, isSettled } from '../waiting.mjs'
 
 const HOUR_MS = 3_600_000
 
@@ -51,13 +52,15 @@ export const chart_of_each_language_becomes_a_cell_that_follows_the_range = (bro
 
     // The database of the dashboards sorts first.
     await go(page, 'schema')
-    await page.reload()
+    await reload(page)
+    await isSettled(page)
     notEqual(await setting(page, 'Database').inputValue(), '_dashboards')
 
     await go(page, 'query')
-    await page.reload()
-    await setting(page, 'Database').waitFor()
-    equal(await setting(page, 'Database').locator('option[value="_dashboards"]').count(), 0)
+    await reload(page)
+    await assertAbsent(setting(page, 'Database').locator('option[value="_dashboards"]'), {
+      after: setting(page, 'Database'),
+    })
   })
 
 export const cells_are_changed_by_keyboard_and_keep_the_options_that_the_page_does_not_know = (browser, node) =>
@@ -83,7 +86,7 @@ export const cells_are_changed_by_keyboard_and_keep_the_options_that_the_page_do
     await page.keyboard.press('Enter')
     const edited = ['first Xy 7 4 first', 'renamed Table 0 7 second']
     await eventually(() => storedCells(node, id), edited)
-    deepEqual(await cellNames(page), ['renamed', 'first'])
+    await eventually(() => cellNames(page), ['renamed', 'first'])
 
     await press('Menu of renamed')
     await press('Remove')
@@ -102,12 +105,12 @@ export const edit_of_a_dashboard_that_somebody_else_has_changed_is_kept_and_over
     await button(page, 'Earlier').click()
     await page.getByText('Somebody else has changed').waitFor()
     await go(page, 'dashboards')
-    await page.getByRole('link', { name: 'Theirs' }).click()
+    await follow(page.getByRole('link', { name: 'Theirs' }))
     await eventually(() => cellNames(page), ['second', 'first'])
 
     await button(page, 'Save mine as a copy').click()
     await page.getByRole('heading', { name: 'Plant (copy)' }).waitFor()
-    deepEqual(await cellNames(page), ['second', 'first'])
+    await eventually(() => cellNames(page), ['second', 'first'])
     deepEqual(await storedCells(node, id), ['first Xy 0 4 first', 'second Xy 4 4 second'])
   })
 
@@ -139,6 +142,6 @@ export const deleted_dashboard_comes_back_from_the_file_that_its_confirmation_of
     await importFile([...template, check])
     await page.getByText('checks and notifications do not run here').waitFor()
     await assertAccessible(page, 'dashboard-list')
-    await page.getByRole('link', { name: 'Plant' }).click()
+    await follow(page.getByRole('link', { name: 'Plant' }))
     await eventually(() => cellNames(page), ['first', 'second'])
   })

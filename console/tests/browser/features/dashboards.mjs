@@ -1,11 +1,12 @@
 // What the cells of a dashboard show, and which queries the page sends for them.
-import { deepEqual, equal, match, ok } from 'node:assert/strict'
+import { deepEqual, equal, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, queryRows, quote } from '../admin.mjs'
-import { go } from '../browser.mjs'
+import { follow, go, goBack, reload, visit } from '../browser.mjs'
 import { call, cellOf, cellWith, inRows, reading, withDashboards } from '../dashboard-page.mjs'
-import { DB, eventually, nanoseconds, setting, tableRows, withExplorer, write } from '../exploring.mjs'
+import { DB, nanoseconds, setting, tableRows, withExplorer, write } from '../exploring.mjs'
 import { HOSTILE } from '../node.mjs'
+import { eventually, isSettled } from '../waiting.mjs'
 
 const ago = (seconds) => nanoseconds(Date.now() - 1000 * seconds)
 
@@ -79,8 +80,8 @@ export function dashboard_draws_each_kind_of_cell_or_says_why_not_and_writes_not
       ],
     )
     await page.getByText(`See the plan & this. photo ${HOSTILE}`).waitFor()
-    const links = await page.locator('.markdown a').evaluateAll((links) => links.map(({ href }) => href))
-    deepEqual(links, ['https://example.org/plan', 'https://example.org/a.png'])
+    const links = () => page.locator('.markdown a').evaluateAll((links) => links.map(({ href }) => href))
+    await eventually(links, ['https://example.org/plan', 'https://example.org/a.png'])
     // A chart under the pointer fades all its lines but one.
     await page.mouse.move(0, 0)
     await assertAccessible(page, 'dashboard', { auditsPhone: true })
@@ -115,7 +116,7 @@ export function dashboard_keeps_its_variables_and_a_dragged_range_in_the_address
 
     await setting(page, 'site').selectOption('Valley')
     await setting(page, 'Time range').selectOption('24h')
-    await page.reload()
+    await reload(page)
     await cellOf(page, 'flow').getByText('102', { exact: true }).waitFor()
     await cellOf(page, 'window').getByText('240 s').waitFor()
 
@@ -126,11 +127,11 @@ export function dashboard_keeps_its_variables_and_a_dragged_range_in_the_address
     await page.mouse.move(x + 0.6 * width, y + 10, { steps: 4 })
     await page.mouse.up()
     await cellOf(page, 'window').getByText('No data').waitFor()
-    ok(/range=\d+-\d+/.test(page.url()))
+    await eventually(() => page.url(), /range=\d+-\d+/)
 
-    await page.goBack()
+    await goBack(page)
     await button(page, 'Menu of flow').click()
-    await page.getByRole('link', { name: 'Open in Query' }).click()
+    await follow(page.getByRole('link', { name: 'Open in Query' }))
     await eventually(async () => (await tableRows(page)).map((row) => row.includes('102')), [true])
   })
 }
@@ -150,9 +151,12 @@ export function cells_read_more_rows_than_a_table_and_stay_while_a_proxy_misses_
 
   return withOpenDashboard(browser, node, lines, { charts }, async (page, open) => {
     await open()
-    await cellOf(page, 'dial').getByText('100,999').waitFor({ timeout: 60_000 })
-    await cellOf(page, 'chart').getByText('loft').waitFor({ timeout: 60_000 })
-    match(await cellOf(page, 'dial').locator('path').last().getAttribute('style'), /(#ff0000|rgb\(255, 0, 0\)) 100%/)
+    await cellOf(page, 'dial').getByText('100,999').waitFor()
+    await cellOf(page, 'chart').getByText('loft').waitFor()
+    await eventually(
+      () => cellOf(page, 'dial').locator('path').last().getAttribute('style'),
+      /(#ff0000|rgb\(255, 0, 0\)) 100%/,
+    )
 
     const badGateway = { status: 502, contentType: 'text/html', body: '<html><h1>502 Bad Gateway</h1></html>' }
     await page.route('**/api/v2/query?*', (route) => route.fulfill(badGateway))
@@ -174,6 +178,7 @@ export function tooltip_has_the_nearest_line_first_stays_on_the_screen_and_outli
     const tooltip = page.getByRole('tooltip')
     const rows = () => tooltip.locator('p:has(b)').allTextContents()
     await cellOf(page, 'chart').getByText('loft').waitFor()
+    await isSettled(page)
     const { x, y, width, height } = await cellOf(page, 'chart').locator('.u-over').boundingBox()
 
     await page.mouse.move(x + width / 2, y + 2)
@@ -217,15 +222,16 @@ export function dashboard_opens_as_it_was_left_unless_a_link_says_otherwise_and_
     const choices = () => Promise.all(['room', 'Time range'].map((name) => setting(page, name).inputValue()))
     await open()
     await cellOf(page, 'two').getByText('Needs a value for “host”').waitFor()
+    await isSettled(page)
     equal(await page.getByText('“host” has no values').count(), 1)
     await setting(page, 'room').selectOption('loft')
     await setting(page, 'Time range').selectOption('6h')
-    await page.goBack()
+    await goBack(page)
     await eventually(choices, ['loft', '1h'])
     await setting(page, 'Time range').selectOption('24h')
 
     const [, id] = /id=(\w+)/.exec(page.url())
-    await page.goto(`${node.url}/orgs/0000000000000001/dashboards/${id}?lower=now()`)
+    await visit(page, `${node.url}/orgs/0000000000000001/dashboards/${id}?lower=now()`)
     await cellOf(page, 'now').getByText('22', { exact: true }).waitFor()
     await eventually(choices, ['loft', '24h'])
 

@@ -1,11 +1,12 @@
 // A dashboard on a wall.
-import { deepEqual, equal, ok } from 'node:assert/strict'
+import { equal, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, field, submit } from '../admin.mjs'
-import { go, withPage } from '../browser.mjs'
+import { go, reload, visit, withPage } from '../browser.mjs'
 import { call, cellOf, cellWith, inRows, reading, withDashboards } from '../dashboard-page.mjs'
 import { DB, withExplorer, write } from '../exploring.mjs'
 import { HOSTILE } from '../node.mjs'
+import { assertAbsent, eventually } from '../waiting.mjs'
 
 const CELLS = ['flux', 'influxql', 'sql']
 
@@ -35,8 +36,8 @@ async function createLink(page, node, id) {
 
   if (node.user) {
     await dialog.getByText('Whoever has the link can read all points').waitFor()
-    const ticked = await dialog.locator('label:has(:checked)').allTextContents()
-    deepEqual(ticked, [` ${DB} (retention policy autogen)`])
+    const ticked = () => dialog.locator('label:has(:checked)').allTextContents()
+    await eventually(ticked, [` ${DB} (retention policy autogen)`])
     await field(dialog, 'Name of the display').fill('Kitchen')
     await button(dialog, 'Create link').click()
   }
@@ -74,14 +75,14 @@ async function followsTheNode(display, node, dashboard) {
 async function survivesBrokenLinks(display, url) {
   const kept = display.url()
 
-  await display.goto(kept.replace('=hall', '=cellar'))
+  await visit(display, kept.replace('=hall', '=cellar'))
   await cellOf(display, 'influxql').getByText('has no value “cellar”').waitFor()
   if (url.includes('token=')) {
-    await display.goto(url.slice(0, -10))
+    await visit(display, url.slice(0, -10))
     await display.getByText('is not valid on this node').waitFor()
   }
 
-  await display.goto(kept)
+  await visit(display, kept)
   await showsValue(display, '41')
 }
 
@@ -90,9 +91,8 @@ async function endsWithItsToken(page, display) {
   await page.getByRole('button', { name: /^Revoke token Display: / }).click()
   await page.getByRole('dialog').locator('footer button').last().click()
 
-  await display.getByText('has been revoked').waitFor()
-  equal(await display.getByRole('article').count(), 0)
-  equal(await display.getByRole('dialog').count(), 0)
+  for (const role of ['article', 'dialog'])
+    await assertAbsent(display.getByRole(role), { after: display.getByText('has been revoked') })
 }
 
 export const display_keeps_itself_current_until_its_token_is_revoked = (browser, node) => {
@@ -102,20 +102,24 @@ export const display_keeps_itself_current_until_its_token_is_revoked = (browser,
     equal(url.includes('token='), Boolean(node.user))
 
     const beside = await page.context().newPage()
-    await beside.goto(url)
+    await visit(beside, url)
     await showsValue(beside, '41')
     ok(!beside.url().includes('token='))
-    equal(await beside.getByRole('navigation').count(), 0)
-    const grid = await beside.locator('.cell').last().boundingBox()
-    ok(Math.abs(grid.y + grid.height - beside.viewportSize().height) < 20, 'the cells fill the screen')
+    await assertAbsent(beside.getByRole('navigation'), { after: cellOf(beside, 'chart') })
+    const fillsScreen = async () => {
+      const grid = await beside.locator('.cell').last().boundingBox()
+      return Math.abs(grid.y + grid.height - beside.viewportSize().height) < 20
+    }
+    await eventually(fillsScreen, true, 'the cells fill the screen')
     await assertAccessible(beside, 'display')
     await survivesBrokenLinks(beside, url)
-    await page.reload()
+    await reload(page)
     await button(page, 'Rename…').waitFor()
 
     // A new context with the same storage is what a restart of the browser leaves.
     const storageState = await page.context().storageState()
     const restarted = async (display) => {
+      // The console that is open here reloads itself to become a display, so its mark would not last.
       await display.goto(beside.url())
       await followsTheNode(display, node, dashboard)
       if (node.user) await endsWithItsToken(page, display)

@@ -2,8 +2,9 @@
 // TEST_SEED selects other points and clicks, and TEST_CLICKS sets their number.
 import { randomSource } from '../../random.mjs'
 import { button } from '../admin.mjs'
-import { editor, eventually, nanoseconds, setting, tree, withExplorer, write } from '../exploring.mjs'
+import { editor, nanoseconds, setting, tree, withExplorer, write } from '../exploring.mjs'
 import { HOSTILE } from '../node.mjs'
+import { eventually } from '../waiting.mjs'
 
 const CLICKS = Number(process.env.TEST_CLICKS ?? 24)
 const ZONE = 'America/New_York'

@@ -1,11 +1,12 @@
 // The query page: finding data, time ranges, drafts, error markers, the history and saved queries.
-import { deepEqual, equal, match, ok } from 'node:assert/strict'
+import { equal, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, field, submit } from '../admin.mjs'
-import { go, isAnswered } from '../browser.mjs'
+import { follow, go, goBack, isAnswered, reload, visit } from '../browser.mjs'
 import { cellOf, withDashboards } from '../dashboard-page.mjs'
-import { DB, editor, eventually, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
+import { DB, editor, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
 import { signIn } from '../session.mjs'
+import { eventually, isSettled, stopSlowPolls } from '../waiting.mjs'
 
 const STREAMED_QUERY = /\/query\?.*chunked/
 const OSLO = { timezoneId: 'Europe/Oslo' }
@@ -37,8 +38,8 @@ export const old_points_and_other_policies_are_found = (browser, node) => {
     await assertAccessible(page, 'query-tree')
     await button(tree(page), 'recent').click()
     await eventually(() => values(page), ['2', '1'])
-    equal(await setting(page, 'Time range').inputValue(), '1h')
-    await page.goBack()
+    await eventually(() => setting(page, 'Time range').inputValue(), '1h')
+    await goBack(page)
     await eventually(() => values(page), ['10', '11', '12'])
 
     await go(page, 'query', { db: DB, q: 'SELECT v FROM hourly WHERE $time' })
@@ -47,7 +48,7 @@ export const old_points_and_other_policies_are_found = (browser, node) => {
     await eventually(() => values(page), ['10', '11', '12'])
     await go(page, 'query', { db: DB, measurement: 'missing' })
     await page.getByRole('alert').getByText('has no measurement “missing”').waitFor()
-    await page.goBack()
+    await goBack(page)
     await eventually(() => values(page), ['10', '11', '12'])
     // This link names no database, and its selection is incomplete.
     const selection = {
@@ -89,7 +90,8 @@ export const results_match_the_settings_and_hints_name_the_cause = (browser, nod
     if (!node.user) return
     await button(page, 'Sign out').click()
     await signIn(page, node)
-    await page.getByRole('navigation').getByRole('link', { name: 'Query', exact: true }).click()
+    await follow(page.getByRole('navigation').getByRole('link', { name: 'Query', exact: true }))
+    await isSettled(page)
     equal(await editor(page).inputValue(), '')
   })
 }
@@ -109,9 +111,9 @@ export const typed_ranges_and_the_table_follow_the_time_zone = (browser, node) =
     await eventually(() => tableRows(page), [['2020-01-31T12:00:00+01:00', '11']])
     await setting(page, 'Time zone').selectOption('utc')
     await eventually(() => tableRows(page), [['2020-01-31T11:00:00Z', '11']])
-    await page.reload()
+    await reload(page)
     await setting(page, 'Time range').selectOption('custom')
-    equal(await dialog(page).getByLabel('From').inputValue(), '2020-01-31 11:00')
+    await eventually(() => dialog(page).getByLabel('From').inputValue(), '2020-01-31 11:00')
     await enter('2020-01-31 12:00', 'now')
     await eventually(() => tableRows(page), [['2020-01-31T12:00:00Z', '12']])
   }
@@ -175,15 +177,16 @@ export const a_warning_of_the_node_is_shown_with_the_result = (browser, node) =>
 
 export const typed_text_survives_other_pages_and_clicks_in_the_tree = (browser, node) => {
   const test = async (page) => {
+    await stopSlowPolls(page)
     await run(page, 'SELECT v FROM m')
     await isAnswered(page)
     const draft = 'DROP MEASUREMENT m -- unfinished'
     await editor(page).fill(draft)
-    const open = (name) => page.getByRole('navigation').getByRole('link', { name, exact: true }).click()
-    for (const goBack of [() => page.goBack(), () => open('Query')]) {
+    const open = (name) => follow(page.getByRole('navigation').getByRole('link', { name, exact: true }))
+    for (const comeBack of [() => goBack(page), () => open('Query')]) {
       await open('Schema')
       await editor(page).waitFor({ state: 'detached' })
-      await goBack()
+      await comeBack()
       await eventually(() => values(page), ['10', '11', '12'])
       equal(await editor(page).inputValue(), draft)
     }
@@ -214,7 +217,7 @@ export const history_keeps_only_the_latest_hundred_statements = (browser, node) 
     const statements = Array.from({ length: 101 }, (_, index) => `SHOW TAG KEYS LIMIT ${index + 1};`)
     for (const q of statements) {
       await go(page, 'query', { db: DB, q })
-      await page.waitForFunction((q) => JSON.stringify(localStorage).includes(q), q)
+      await eventually(() => page.evaluate((q) => JSON.stringify(localStorage).includes(q), q), true, q)
     }
     await button(page, 'History').click()
     await eventually(() => dialog(page).locator('code').allTextContents(), statements.slice(1).reverse())
@@ -242,10 +245,10 @@ export const history_and_saved_queries_outlive_the_tab_without_passwords = (brow
 
     const page = await first.context().newPage()
     await first.close()
-    await page.goto(`${node.url}/console/#/query`)
+    await visit(page, `${node.url}/console/#/query`)
     if (node.user) await signIn(page, node)
     await button(page, 'History').click()
-    deepEqual(await dialog(page).locator('code').allTextContents(), ['SELECT max(v) FROM m'])
+    await eventually(() => dialog(page).locator('code').allTextContents(), ['SELECT max(v) FROM m'])
     await button(dialog(page), 'Clear history').click()
     await page.keyboard.press('Escape')
     await button(page, 'Saved').click()
@@ -259,7 +262,7 @@ export const history_and_saved_queries_outlive_the_tab_without_passwords = (brow
     })
     await button(page, 'Saved').click()
     await button(dialog(page), 'Delete <b>all</b>').click()
-    match(await dialog(page).getByRole('alert').textContent(), /storage is full/)
+    await eventually(() => dialog(page).getByRole('alert').textContent(), /storage is full/)
   }
   return withExplorer(browser, node, () => write(node, hourly('m')), test)
 }

@@ -1,9 +1,10 @@
 // Flux on the query page.
-import { deepEqual, equal, match } from 'node:assert/strict'
+import { deepEqual, equal } from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { button } from '../admin.mjs'
 import { go, isAnswered } from '../browser.mjs'
-import { DB, editor, eventually, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
+import { DB, editor, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
+import { eventually } from '../waiting.mjs'
 
 const BUCKET = JSON.stringify(DB)
 const ALL = `from(bucket: ${BUCKET}) |> range(start: v.timeRangeStart, stop: v.timeRangeStop)`
@@ -28,8 +29,8 @@ export const the_tree_builds_flux_that_is_charted_and_kept_in_links = (browser, 
     await setting(page, 'Language').selectOption('flux')
     await button(tree(page), 'm').click()
     await page.getByRole('img', { name: '2 lines over time' }).waitFor()
-    match(await editor(page).inputValue(), /aggregateWindow\(every: v.windowPeriod, fn: mean/)
-    match(page.url(), /lang=flux/)
+    await eventually(() => editor(page).inputValue(), /aggregateWindow\(every: v.windowPeriod, fn: mean/)
+    await eventually(() => page.url(), /lang=flux/)
     await button(tree(page), 'Group by host').click()
     await setting(page, 'Interval').selectOption('1m')
     await eventually(() => column(page, '_value'), ['2', '7'])
@@ -44,7 +45,7 @@ export const flux_errors_are_shown_and_results_are_downloaded = (browser, node) 
   withExplorer(browser, node, fill(node), async (page) => {
     await go(page, 'query', { db: DB, lang: 'flux', q: `${ALL} |> nope()` })
     await page.getByRole('alert').filter({ hasText: 'nope' }).waitFor()
-    equal(await page.locator('.error-marker').textContent(), 'nope')
+    await eventually(() => page.locator('.error-marker').textContent(), 'nope')
 
     const q = `${ALL} |> filter(fn: (r) => r._field == "s" and r.host == "a") |> keep(columns: ["_value"])`
     await go(page, 'query', { db: DB, lang: 'flux', q })

@@ -1,9 +1,10 @@
 // Meters and sensors that write on change: the hint on an empty chart, the builder, and steps instead of ramps.
-import { deepEqual, doesNotMatch, equal, match, ok } from 'node:assert/strict'
+import { doesNotMatch, equal } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button } from '../admin.mjs'
 import { go } from '../browser.mjs'
-import { DB, editor, eventually, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
+import { DB, editor, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
+import { assertAbsent, eventually } from '../waiting.mjs'
 
 const HOUR_MS = 3_600_000
 
@@ -34,16 +35,15 @@ export const empty_chart_of_a_quiet_sensor_leads_to_held_values_which_are_drawn_
     await assertAccessible(page, 'held-values-hint')
     await go(page, 'query', { db: DB, range: '1h', q: `${select} fill(hold, 1m)` })
     await page.getByText('fill(hold, 7d)').waitFor({ state: 'detached' })
-    await button(page, 'Show this range').waitFor()
-    equal(await page.getByText('fill(hold, 7d)').count(), 0)
+    await assertAbsent(page.getByText('fill(hold, 7d)'), { after: button(page, 'Show this range') })
 
     await countLines(page)
     await go(page, 'query', { db: DB, range: '6h', q: `${select} fill(hold, 7d)` })
     await eventually(async () => [...new Set(await values(page))], ['17', '21', '19'])
-    await page.waitForFunction(() => globalThis.lines.all > 0)
+    await eventually(() => page.evaluate(() => globalThis.lines.all > 0), true)
     equal(await page.evaluate(() => globalThis.lines.slanted), 0)
     await go(page, 'query', { db: DB, range: '6h', q: `${select} fill(previous)` })
-    await page.waitForFunction(() => globalThis.lines.slanted > 0)
+    await eventually(() => page.evaluate(() => globalThis.lines.slanted > 0), true)
   })
 }
 
@@ -63,14 +63,15 @@ export const builder_offers_increase_and_held_values_only_for_influxql = (browse
 
     await functionList.selectOption('sum')
     await eventually(() => holdList.inputValue(), 'off')
-    ok(await holdList.isDisabled())
+    await eventually(() => holdList.isDisabled(), true)
 
     await functionList.selectOption('increase')
     await holdList.selectOption('1d')
-    match(await editor(page).inputValue(), /increase\(.*fill\(hold, 1d\)/s)
+    await eventually(() => editor(page).inputValue(), /increase\(.*fill\(hold, 1d\)/s)
     await setting(page, 'Language').selectOption('flux')
     await page.getByText('Only InfluxQL has').waitFor()
-    deepEqual([await functionList.inputValue(), await holdList.count()], ['mean', 0])
+    await eventually(() => functionList.inputValue(), 'mean')
+    await assertAbsent(holdList, { after: functionList })
     doesNotMatch(await functionList.textContent(), /increase/)
     await eventually(() => values(page).then((all) => all.length), 4)
   }

@@ -2,9 +2,11 @@
 import { doesNotMatch, equal } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { tile } from '../admin.mjs'
+import { reload } from '../browser.mjs'
 import { member } from '../cluster.mjs'
 import { DATABASE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
+import { assertAbsent, eventually, isSettled } from '../waiting.mjs'
 
 export const overview_shows_state_rates_and_sizes = (browser, node) =>
   withConsole(browser, node, async (page) => {
@@ -16,14 +18,15 @@ export const overview_shows_state_rates_and_sizes = (browser, node) =>
     await tile(page, 'Write rate', /measuring|points/).waitFor()
     // Traffic is repeated, because a slow response restarts the measurement.
     const isActive = async (name) => (await tile(page, name, /^[\d.,]*[1-9][\d.,]* \w+\/s/).count()) > 0
-    for (let scrapes = 0; !((await isActive('Write rate')) && (await isActive('Query rate'))); scrapes++) {
-      if (scrapes === 10) throw new Error('the rates stay at zero')
+    const showsTraffic = async () => {
       const scraped = page.waitForResponse('**/metrics')
       await node.write(['overview_test value=1'])
       await node.query('SHOW DATABASES')
       await (await scraped).finished()
-      await page.evaluate(() => new Promise(requestAnimationFrame))
+      await isSettled(page)
+      return (await isActive('Write rate')) && (await isActive('Query rate'))
     }
+    await eventually(showsTraffic, true, 'the rates stay at zero')
     const row = page.getByRole('row', { name: DATABASE })
     await row.locator('[data-label=Rows]', { hasText: /^[1-9]\d*,\d{3}/ }).waitFor()
     await row.locator('[data-label=Size]', { hasText: /^[1-9]/ }).waitFor()
@@ -46,20 +49,19 @@ export const overview_does_not_show_failures_as_zero_or_healthy = (browser, node
     for (const [path, response] of Object.entries(responses)) {
       await page.route(`${node.url}/${path}`, (route) => route.fulfill(response))
     }
-    await page.reload()
+    await reload(page)
     await tile(page, 'Health', /^unhealthy.*the disk is full/).waitFor()
     await tile(page, 'Leader', /^none.*1 of 3 nodes active/).waitFor()
     for (const name of ['Write rate', 'Query rate', 'Uptime']) await tile(page, name, /^unknown/).waitFor()
-    await page.getByText('cannot list the files').waitFor()
+    await assertAbsent(page.getByText('No points yet'), { after: page.getByText('cannot list the files') })
     const cells = await page.getByRole('row', { name: DATABASE }).locator('.number').allTextContents()
     doesNotMatch(cells.join(), /\d/)
-    equal(await page.getByText('No points yet').count(), 0)
     await assertAccessible(page, 'overview-failing')
 
     // A leader that has lost its majority still names itself, and passes its own health check.
     await page.unroute(`${node.url}/health`)
     await page.route(`${node.url}/cluster/leader`, (route) => route.fulfill({ json: { leader_addr: nodes[0].addr } }))
-    await page.reload()
+    await reload(page)
     await tile(page, 'Leader', /^none.*no majority/).waitFor()
     await tile(page, 'Health', /^degraded.*no majority/).waitFor()
   })
@@ -68,14 +70,14 @@ export const overview_says_that_it_knows_of_no_backup_until_that_is_dismissed = 
   withConsole(browser, node, async (page) => {
     const notice = page.getByRole('region', { name: 'Backup' })
     await notice.getByText('hyperbytedb backup').waitFor()
+    await isSettled(page)
     equal(await page.getByRole('region', { name: 'Authentication' }).count(), node.user ? 0 : 1)
 
     await notice.getByRole('button', { name: 'Dismiss' }).click()
     const loaded = page.waitForResponse('**/api/v1/precautions')
-    await page.reload()
+    await reload(page)
     await loaded
-    await page.locator('[data-label=Rows]', { hasText: /\d/ }).first().waitFor()
-    equal(await notice.count(), 0)
+    await assertAbsent(notice, { after: page.locator('[data-label=Rows]', { hasText: /\d/ }) })
   })
 
 export const overview_shows_the_report_of_a_takeover_until_that_is_dismissed = (browser, node) =>
@@ -87,7 +89,7 @@ export const overview_shows_the_report_of_a_takeover_until_that_is_dismissed = (
       takeover.report = null
       return route.continue()
     })
-    await page.reload()
+    await reload(page)
 
     const notice = page.getByRole('region', { name: 'Takeover' })
     await notice.getByText(report.notes[0]).waitFor()

@@ -2,10 +2,11 @@
 import { deepEqual, equal } from 'node:assert/strict'
 import { button, field, queryRows, quote, submit } from '../admin.mjs'
 import { alertTasks, input, NEW_ALERT, save, withAlerts } from '../alert-page.mjs'
-import { go } from '../browser.mjs'
+import { go, visit } from '../browser.mjs'
 import { call, cellOf, cellWith, reading, withDashboards } from '../dashboard-page.mjs'
-import { DB, eventually, withExplorer, write } from '../exploring.mjs'
+import { DB, withExplorer, write } from '../exploring.mjs'
 import { callApi } from '../task-page.mjs'
+import { eventually, isSettled } from '../waiting.mjs'
 
 const withPoint = (browser, node, test) => withExplorer(browser, node, () => write(node, ['m v=1']), test)
 
@@ -60,6 +61,7 @@ export async function deleting_a_dashboard_revokes_its_ticked_displays_but_not_t
 
     await button(page, 'Delete…').click()
     await page.getByLabel('Revoke the token “Display: Hall (Home)”').uncheck()
+    await isSettled(page)
     equal(await page.getByRole('checkbox').count(), 2)
     await submit(page, 'Delete')
 
@@ -154,7 +156,7 @@ export async function signing_out_names_the_unsaved_edits_and_keeps_them_if_it_i
     const dashboardAddress = page.url()
     await go(page, 'tasks', { new: 'downsampling' })
     await field(page, 'Description').fill('half done')
-    await page.goto(dashboardAddress)
+    await visit(page, dashboardAddress)
     await button(page, 'New cell').click()
     await field(page, 'Title').fill('Freezer')
 
@@ -162,7 +164,7 @@ export async function signing_out_names_the_unsaved_edits_and_keeps_them_if_it_i
     const edits = await page.getByRole('dialog', { name: 'Sign out?' }).locator('pre').textContent()
     deepEqual(edits.split('\n').sort(), ['A new task', 'The cell “Freezer” of the dashboard “Home”'])
     await submit(page, 'Cancel')
-    equal(await field(page, 'Title').inputValue(), 'Freezer')
+    await eventually(() => field(page, 'Title').inputValue(), 'Freezer')
 
     await button(page, 'Sign out').click()
     await submit(page, 'Sign out')

@@ -2,9 +2,10 @@
 import { deepEqual, equal, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, field, quote, queryRows, submit } from '../admin.mjs'
-import { go } from '../browser.mjs'
+import { follow, go } from '../browser.mjs'
 import { DATABASE, HOSTILE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
+import { assertAbsent, eventually, isSettled } from '../waiting.mjs'
 
 const NAME = `a  "b'.${HOSTILE}`
 const POLICY = `roll-up "1h".${HOSTILE}`
@@ -36,7 +37,7 @@ export const schema_forms_create_and_alter_databases_and_policies = (browser, no
     await field(dialog, 'Name').fill(NAME)
     await field(dialog, 'Retention duration').fill('0d')
     await dialog.getByText('must be at least 1h').waitFor()
-    ok(await button(dialog, 'Create database').isDisabled())
+    await eventually(() => button(dialog, 'Create database').isDisabled(), true)
     await field(dialog, 'Retention duration').fill('52w')
     await dialog.getByText('keeps its points for 364 days').waitFor()
     await submit(page, 'Create database')
@@ -52,8 +53,7 @@ export const schema_forms_create_and_alter_databases_and_policies = (browser, no
 
     await button(page, `Alter policy ${POLICY}`).click()
     await field(dialog, 'Duration').fill('INF')
-    await dialog.getByText('DURATION INF').waitFor()
-    equal(await dialog.getByText('deletes the points').count(), 0)
+    await assertAbsent(dialog.getByText('deletes the points'), { after: dialog.getByText('DURATION INF') })
     // This is shorter than the shard duration, too.
     await field(dialog, 'Duration').fill('36h')
     await dialog.getByRole('checkbox').check()
@@ -95,9 +95,10 @@ export async function schema_shows_measurements_of_every_policy(browser, node) {
     const rollUps = page.getByRole('list', { name: `Measurements in ${POLICY}` })
     await go(page, 'schema', { db: DATABASE })
     await page.getByRole('combobox', { name: 'Database' }).selectOption({ label: NAME.replace('  ', ' ') })
-    await rollUps.getByRole('link', { name: 'cpu' }).click()
+    await follow(rollUps.getByRole('link', { name: 'cpu' }))
     await page.getByRole('link', { name: 'rolled' }).waitFor()
     await page.getByText('mean_usage').waitFor()
+    await isSettled(page)
     equal((await fieldNames()).length, 1)
 
     // A link without a policy finds the one that has the measurement.
@@ -107,8 +108,8 @@ export async function schema_shows_measurements_of_every_policy(browser, node) {
     const type = await page.getByRole('link', { name: 'integer' }).boundingBox()
     ok(type.height < 30, 'the type is wrapped')
     await assertAccessible(page, 'schema-roll-up')
-    const explore = await page.getByRole('link', { name: 'Explore', exact: true }).getAttribute('href')
-    equal(explore, `#/query?${new URLSearchParams({ db: NAME, rp: POLICY, measurement: 'hourly' })}`)
+    const explore = () => page.getByRole('link', { name: 'Explore', exact: true }).getAttribute('href')
+    await eventually(explore, `#/query?${new URLSearchParams({ db: NAME, rp: POLICY, measurement: 'hourly' })}`)
 
     await button(page, 'Drop measurement…').click()
     await page.getByRole('dialog').getByText('in all retention policies').waitFor()

@@ -1,10 +1,11 @@
 // Staying signed in, without a stored password.
 import { deepEqual, equal, ok } from 'node:assert/strict'
 import { button } from '../admin.mjs'
-import { go, withPage } from '../browser.mjs'
+import { go, reload, visit, withPage } from '../browser.mjs'
 import { DATABASE } from '../node.mjs'
 import { withPrefix } from '../proxy.mjs'
 import { signIn } from '../session.mjs'
+import { eventually, isSettled } from '../waiting.mjs'
 
 const form = (page) => page.getByRole('dialog', { name: 'Sign in' })
 const isSignedIn = (page) => page.getByRole('link', { name: DATABASE }).first().waitFor()
@@ -16,7 +17,7 @@ async function storedKeys(page) {
 
 async function newTab(page, url) {
   const tab = await page.context().newPage()
-  await tab.goto(`${url}/console/`)
+  await visit(tab, `${url}/console/`)
   return tab
 }
 
@@ -29,7 +30,7 @@ export const session_outlives_a_reload_and_only_on_request_its_tab = async (brow
   for (const stays of [false, true]) {
     await withPage(browser, node.url, async (page) => {
       await signIn(page, node, { stays })
-      await page.reload()
+      await reload(page)
       await isSignedIn(page)
       const texts = (await stored(page)).join()
       ok(!texts.includes(node.password) && !texts.includes(node.headers.Authorization.slice(6)), texts)
@@ -53,11 +54,11 @@ export const ended_session_is_replaced_only_while_a_tab_has_the_password = async
     await go(tab, 'storage')
     await go(page, 'storage')
     await page.getByRole('heading', { name: 'Storage' }).waitFor()
-    await page.waitForFunction(() => Object.values(localStorage).some((text) => /"keys":\["[^"]+","/.test(text)))
+    await eventually(() => page.evaluate(() => Object.values(localStorage).join()), /"keys":\["[^"]+","/)
     await isSignedIn(tab)
     await form(tab).waitFor({ state: 'detached' })
 
-    await page.reload()
+    await reload(page)
     await isSignedIn(page)
     await withSession(node, '/api/v2/signout', await storedKeys(page), 'POST')
     await go(page, 'users')
@@ -77,7 +78,7 @@ export const signing_out_ends_the_sessions_and_passwords_of_all_tabs = async (br
     const endings = [page, open].map((tab) => tab.waitForResponse('**/api/v2/signout'))
     await button(page, 'Sign out').click()
     await Promise.all(endings)
-    await away.goto(`${node.url}/console/`)
+    await visit(away, `${node.url}/console/`)
 
     for (const tab of [page, open, away]) await form(tab).waitFor()
     deepEqual([keys.length, (await withSession(node, '/api/v1/session', keys)).status], [2, 401])
@@ -92,8 +93,9 @@ export const token_signs_in_from_memory_and_opens_no_session = async (browser, n
   await withPage(browser, node.url, async (page) => {
     await signIn(page, { user: node.user, password: token }, { stays: true })
     await isSignedIn(page)
+    await isSettled(page)
     deepEqual(await stored(page), [])
-    await page.reload()
+    await reload(page)
     await form(page).waitFor()
   }).finally(() => fetch(node.url + links.self, { method: 'DELETE', headers: node.headers }))
 }
@@ -103,12 +105,12 @@ export const session_behind_one_prefix_is_not_sent_behind_another = async (brows
 
   await withPrefix(node, ['/first', '/second'], (origin) =>
     withPage(browser, origin, async (page) => {
-      await page.goto(`${origin}/first/console/`)
+      await visit(page, `${origin}/first/console/`)
       await signIn(page, node, { stays: true })
-      await page.reload()
+      await reload(page)
       await isSignedIn(page)
 
-      await page.goto(`${origin}/second/console/`)
+      await visit(page, `${origin}/second/console/`)
       await form(page).waitFor()
     }),
   )

@@ -1,10 +1,11 @@
 // The pages Storage, Running, Statements, Subscriptions and Iceberg.
-import { doesNotMatch, equal, match } from 'node:assert/strict'
+import { doesNotMatch, match } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button } from '../admin.mjs'
-import { go } from '../browser.mjs'
+import { go, reload } from '../browser.mjs'
 import { DATABASE, HOSTILE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
+import { assertAbsent, eventually, stopSlowPolls } from '../waiting.mjs'
 
 /** Checks that the open confirmation names the database outside its statement, and cancels it. */
 async function assertConfirmationNames(page, database) {
@@ -23,9 +24,10 @@ export async function storage_counts_rows_before_the_first_flush(browser, node) 
   try {
     await node.send('/write?db=unflushed_tests', 'm v=1 1\nm v=2 2\nm v=3 3')
     await withConsole(browser, node, async (page) => {
+      await stopSlowPolls(page)
       await go(page, 'storage')
       const row = page.getByRole('region', { name: 'Retention policies' }).getByRole('row', { name: 'unflushed_tests' })
-      match(await row.locator('[data-label="Rows"]').innerText(), /^3\b/)
+      await eventually(() => row.locator('[data-label="Rows"]').innerText(), /^3\b/)
       const size = await row.locator('[data-label="Size"]').innerText()
       doesNotMatch(size, /\b0 B|empty/)
       // A periodic flush may have come in between.
@@ -34,8 +36,7 @@ export async function storage_counts_rows_before_the_first_flush(browser, node) 
 
       await page.route('**/api/v1/storage', (route) => route.abort())
       await button(page, 'Reload').click()
-      await page.getByRole('alert').waitFor()
-      equal(await page.getByRole('table').count(), 0)
+      await assertAbsent(page.getByRole('table'), { after: page.getByRole('alert') })
     })
   } finally {
     await node.query('DROP DATABASE unflushed_tests')
@@ -71,7 +72,7 @@ export async function only_administrators_are_offered_to_kill_queries_of_others(
     await node.query(`GRANT READ ON "${DATABASE}" TO ${account.user}`)
     const test = async (page) => {
       await openRunningQuery(page)
-      equal(await page.getByRole('button', { name: 'Kill' }).count(), 0)
+      await assertAbsent(page.getByRole('button', { name: 'Kill' }), { after: page.getByText('SELECT * FROM texts') })
     }
     await withConsole(browser, node, test, { account })
   } finally {
@@ -91,11 +92,11 @@ export const subscriptions_show_lost_points = (browser, node) =>
       .map(([name, value]) => `hyperbytedb_subscription_${name}_total ${value}\n`)
       .join('')
     await page.route('**/metrics', (route) => route.fulfill({ body }))
-    await page.reload()
+    await reload(page)
     await page.locator('.bad', { hasText: '1,200 points lost' }).waitFor()
     await assertAccessible(page, 'subscriptions-lost')
     body = ''
-    await page.reload()
+    await reload(page)
     await page.getByText('Delivery statistics are unavailable').waitFor()
   })
 

@@ -1,9 +1,9 @@
 // The Tasks page, with real runs.
-import { deepEqual, equal, match } from 'node:assert/strict'
+import { deepEqual, equal } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { asUser, button, submit } from '../admin.mjs'
-import { go } from '../browser.mjs'
-import { DB, eventually, tableRows } from '../exploring.mjs'
+import { follow, go } from '../browser.mjs'
+import { DB, tableRows } from '../exploring.mjs'
 import {
   call,
   isSaved,
@@ -19,6 +19,7 @@ import {
   storedTasks,
   withTasks,
 } from '../task-page.mjs'
+import { assertAbsent, eventually, isSettled } from '../waiting.mjs'
 
 export const a_task_is_created_mended_run_and_deleted = (browser, node) =>
   withTasks(browser, node, async (page) => {
@@ -30,7 +31,7 @@ export const a_task_is_created_mended_run_and_deleted = (browser, node) =>
       .getByRole('alert')
       .getByText(/^line 9, column 45: .*maen/)
       .waitFor()
-    deepEqual(await marked(page), ['maen'])
+    await eventually(() => marked(page), ['maen'])
     await assertAccessible(page, 'task-new')
 
     await replace(page, ['maen', 'mean'], ['+ "_hourly"', '+ r._value'])
@@ -38,8 +39,8 @@ export const a_task_is_created_mended_run_and_deleted = (browser, node) =>
     await page.getByRole('heading', { name: NAME }).waitFor()
     await runNow(page, 'failed')
     await page.getByText('The last run failed: line 10').waitFor()
-    match(await runs(page).first().innerText(), /line 10, column/)
-    equal((await marked(page)).length, 1)
+    await eventually(() => runs(page).first().innerText(), /line 10, column/)
+    await eventually(async () => (await marked(page)).length, 1)
     await runs(page).first().getByText('Show').click()
     await runs(page).first().getByText('Started task').waitFor()
     await assertAccessible(page, 'task-failed')
@@ -51,15 +52,16 @@ export const a_task_is_created_mended_run_and_deleted = (browser, node) =>
     await isSaved(page)
     await button(runs(page).first(), 'Retry…').click()
     await submit(page, 'Run again')
-    await runs(page).first().getByText('succeeded').waitFor()
-    deepEqual(await marked(page), [])
+    await assertAbsent(page.locator('.error-marker'), { after: runs(page).first().getByText('succeeded') })
     await go(page, 'query', { db: DB, q: 'SELECT host, v FROM m_hourly' })
     const values = async () => (await tableRows(page)).map((row) => row.slice(-2).join(' '))
     await eventually(values, ['a 95', 'b 10'])
 
     await go(page, 'tasks')
-    await page.getByRole('link', { name: NAME }).click()
+    await follow(page.getByRole('link', { name: NAME }))
     await button(page, 'Delete…').click()
+    await button(page.getByRole('dialog'), 'Delete task').waitFor()
+    await isSettled(page)
     equal((await storedTasks(node)).length, 1)
     await submit(page, 'Delete task')
     await page.getByRole('heading', { name: 'Tasks' }).waitFor()
@@ -78,8 +80,7 @@ export const a_waiting_run_of_a_task_can_be_canceled = (browser, node) =>
     await go(page, 'tasks', { id })
     await button(runs(page).first(), 'Cancel').click()
     await runs(page).getByText('canceled', { exact: true }).waitFor()
-    await runs(page).getByText('waiting or running').waitFor()
-    equal(await page.getByText('The last run failed').count(), 0)
+    await assertAbsent(page.getByText('The last run failed'), { after: runs(page).getByText('waiting or running') })
 
     await go(page, 'tasks', { id: '../buckets' })
     await page.getByRole('alert').getByText('is not the id of a task').waitFor()

@@ -5,6 +5,7 @@ import { asUser, button, field, isAllowed, queryRows, quote, submit } from '../a
 import { go } from '../browser.mjs'
 import { DATABASE, HOSTILE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
+import { eventually, isSettled } from '../waiting.mjs'
 
 const BUCKET = `home "1" & ${HOSTILE}`
 
@@ -55,8 +56,8 @@ export async function client_of_2x_finds_a_new_database_with_the_settings_beside
     await go(page, 'tokens')
     await createToken(page, [`read ${BUCKET}`, `write ${BUCKET}`])
     await assertAccessible(page, 'tokens-created')
-    equal(await settings(dialog, 'Organization').textContent(), 'hyperbytedb')
-    deepEqual(await settings(dialog, 'Bucket').allTextContents(), [BUCKET])
+    await eventually(() => settings(dialog, 'Organization').textContent(), 'hyperbytedb')
+    await eventually(() => settings(dialog, 'Bucket').allTextContents(), [BUCKET])
 
     // Home Assistant looks for its bucket in this list.
     const list = await sendAsClient(dialog, '/api/v2/query', 'buckets() |> keep(columns: ["name"])')
@@ -72,6 +73,7 @@ export async function client_of_2x_finds_a_new_database_with_the_settings_beside
     await node.query(policies.map(create).join(';'))
 
     await createToken(page, ['read all databases'])
+    await isSettled(page)
     const buckets = await settings(dialog, 'Buckets').allTextContents()
     for (const name of [BUCKET, `${DATABASE}/autogen`, `${DATABASE}/month`]) ok(buckets.includes(name), name)
     for (const policy of policies) ok(buckets.includes(`${BUCKET}/${policy}`), policy)
@@ -103,6 +105,7 @@ export async function tokens_are_created_shown_once_and_revoked(browser, node) {
       .getByRole('row', { name: HOSTILE })
       .getByText(`read ${DATABASE} (retention policy autogen), read all orgs`)
       .waitFor()
+    await isSettled(page)
     equal((await page.content()).includes(token), false)
     await assertAccessible(page, 'tokens')
 

@@ -3,9 +3,10 @@ import { deepEqual, equal, ok } from 'node:assert/strict'
 import { randomSource } from '../../random.mjs'
 import { assertAccessible } from '../accessibility.mjs'
 import { asUser, button, field, isAllowed, quote, queryRows, submit, typePassword } from '../admin.mjs'
-import { go } from '../browser.mjs'
+import { go, reload } from '../browser.mjs'
 import { DATABASE, HOSTILE } from '../node.mjs'
 import { signIn, withConsole } from '../session.mjs'
+import { assertAbsent, eventually, isSettled } from '../waiting.mjs'
 
 const ACCOUNT = { user: `${HOSTILE} "ü'\\`, password: 'first-password' }
 const USER = quote(ACCOUNT.user)
@@ -19,6 +20,7 @@ const hasUser = async (node) => (await queryRows(node, 'SHOW USERS')).some(([nam
 const menu = (page) => page.locator('#pages section a').allTextContents()
 
 async function assertPasswordHidden(page) {
+  await isSettled(page)
   const traces = await page.evaluate(() => [location.href, document.body.outerHTML, JSON.stringify(localStorage)])
   ok(!traces.join().includes('hidden \\') && !traces.join().includes("hidden '"), 'the password is shown or stored')
 }
@@ -46,7 +48,7 @@ export const users_are_created_given_passwords_and_dropped = (browser, node) =>
     await dialog.getByRole('alert').getByText('already exists').waitFor()
     await button(dialog, 'Cancel').click()
     await button(page, 'New user…').click()
-    equal(await field(dialog, 'Name').inputValue(), ACCOUNT.user)
+    await eventually(() => field(dialog, 'Name').inputValue(), ACCOUNT.user)
     equal(await field(dialog, 'Password').inputValue(), '')
     await button(dialog, 'Cancel').click()
 
@@ -63,7 +65,7 @@ export const users_are_created_given_passwords_and_dropped = (browser, node) =>
     await button(page, `Drop user ${ACCOUNT.user}`).waitFor({ state: 'detached' })
     await button(page, `Drop user ${node.user}`).click()
     await dialog.getByText('is the only admin').waitFor()
-    ok(await button(dialog, 'Drop user').isDisabled())
+    await eventually(() => button(dialog, 'Drop user').isDisabled(), true)
   }).finally(() => dropUser(node))
 
 /** Compares the chosen privileges with the stored ones and, with authentication, with what the node allows. */
@@ -84,7 +86,9 @@ async function assertPrivileges(node, { isAdmin, chosen }) {
 async function assertMenu(page, step, { isAdmin, chosen }) {
   const has = (word) => isAdmin || [...chosen.values()].some((label) => label.includes(word))
   const expected = { Query: has('read'), Schema: has('read'), Write: has('write'), Users: isAdmin, Storage: isAdmin }
+  // A new address makes the page ask for its privileges. Until it has them, an entry may be missing for an earlier reason.
   await go(page, 'overview', { step })
+  await isSettled(page)
   for (const [name, isShown] of Object.entries(expected)) {
     const entry = page.locator('#pages').getByRole('link', { name, exact: true })
     await entry.waitFor({ state: isShown ? 'visible' : 'detached' })
@@ -137,14 +141,14 @@ export async function readers_see_only_what_they_may_use(browser, node) {
     await page.getByRole('row', { name: DATABASE }).getByText('read').waitFor()
     await page.getByText(/^healthy$/).waitFor()
     await assertAccessible(page, 'overview-reader')
-    const entries = await menu(page)
-    deepEqual(entries, ['Overview', 'Query', 'Schema', 'Running', 'Continuous queries'])
+    await eventually(() => menu(page), ['Overview', 'Query', 'Schema', 'Running', 'Continuous queries'])
     const refused = []
     page.on('response', (response) => response.status() === 403 && refused.push(response.url()))
     const assertReadOnly = async (name, parameters, text) => {
       await go(page, name, parameters)
-      await page.locator('main').getByText(text).first().waitFor()
-      equal(await page.locator('main :is(a, button)', { hasText: /^(Drop|New|Rename|Alter)\b/ }).count(), 0, name)
+      await assertAbsent(page.locator('main :is(a, button)', { hasText: /^(Drop|New|Rename|Alter)\b/ }), {
+        after: page.locator('main').getByText(text),
+      })
     }
     await assertReadOnly('schema', {}, 'month')
     await assertReadOnly('schema', { db: DATABASE, measurement: 'cpu' }, 'usage')
@@ -175,7 +179,7 @@ export async function admins_may_change_their_own_password_and_role(browser, nod
     await button(page, `Password of ${ACCOUNT.user}`).click()
     await typePassword(page.getByRole('dialog'), ODD_PASSWORD)
     await submit(page, 'Set password')
-    await page.reload()
+    await reload(page)
     await button(page, `Privileges of ${ACCOUNT.user}`).click()
     await page.getByRole('checkbox').uncheck()
     await page.getByRole('combobox', { name: DATABASE }).selectOption({ label: 'read' })

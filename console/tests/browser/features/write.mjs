@@ -6,6 +6,7 @@ import { go } from '../browser.mjs'
 import { answer, choose, dropFile, previewColumns, previewIsCurrent, withWritePage } from '../importing.mjs'
 import { DATABASE, HOSTILE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
+import { assertAbsent, eventually } from '../waiting.mjs'
 import { workbook } from '../workbook.mjs'
 
 const DB = 'write-tests'
@@ -25,7 +26,7 @@ export const typed_points_are_kept_and_a_partial_write_says_so = (browser, node)
     await go(page, 'schema')
     await page.locator('.drop').waitFor({ state: 'detached' })
     await go(page, 'write', { db: DB })
-    equal(await page.getByLabel('Line protocol').inputValue(), text)
+    await eventually(() => page.getByLabel('Line protocol').inputValue(), text)
     await page.getByText('The first point goes to typed at 2026-01-31 12:00:00 UTC').waitFor()
     await write()
     await page.getByRole('alert').getByText('Incomplete: 1 point written, 1 line rejected').waitFor()
@@ -40,8 +41,9 @@ export const typed_points_are_kept_and_a_partial_write_says_so = (browser, node)
     // Only the write can find that the field has another type.
     await page.getByLabel('Line protocol').fill('typed temperature="warm" 1769860801')
     await write()
-    await page.getByRole('alert').getByText('Nothing was written, 1 line rejected').waitFor()
-    equal(await page.getByRole('link', { name: 'Show chart' }).count(), 0)
+    await assertAbsent(page.getByRole('link', { name: 'Show chart' }), {
+      after: page.getByRole('alert').getByText('Nothing was written, 1 line rejected'),
+    })
   })
 
 export const the_destination_stays_with_the_draft = (browser, node) =>
@@ -177,11 +179,12 @@ export async function only_writable_databases_are_offered(browser, node) {
     await page.getByLabel('Line protocol').fill('m v=1 1')
     await page.getByRole('button', { name: `Write to ${DB}` }).click()
     await page.getByText('1 point written.').waitFor()
-    deepEqual(await page.getByLabel('Database').locator('option').allTextContents(), [DB])
-    equal(await page.getByText(/New database|Show chart/).count(), 0)
+    await eventually(() => page.getByLabel('Database').locator('option').allTextContents(), [DB])
+    await assertAbsent(page.getByText(/New database|Show chart/), { after: page.getByText('1 point written.') })
     await go(page, 'write', { db: 'a-readable' })
-    await page.getByText('You may not write to a-readable').waitFor()
-    equal(await page.getByRole('button', { name: 'Write to' }).count(), 0)
+    await assertAbsent(page.getByRole('button', { name: 'Write to' }), {
+      after: page.getByText('You may not write to a-readable'),
+    })
   }
   try {
     return await withConsole(browser, node, test, { account })
