@@ -1,11 +1,12 @@
 /** Asks before the changes to a cell are lost. */
 import type { JSX } from 'preact'
-import { useEffect } from 'preact/hooks'
+import { useLayoutEffect } from 'preact/hooks'
 import { Modal } from '../../parts/modal'
 
 /** While there are changes, the browser asks before a reload, and a link to another page calls `onLink` instead. */
 export function useLeavingGuard(hasChanges: boolean, onLink: (address: string) => void): void {
-  useEffect(() => {
+  // An ordinary effect waits for the next frame, and would miss a click that comes before it.
+  useLayoutEffect(() => {
     if (!hasChanges) return undefined
 
     const intercept = (event: MouseEvent): void => {

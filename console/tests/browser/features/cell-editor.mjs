@@ -278,3 +278,26 @@ export function cells_are_dragged_resized_duplicated_enlarged_and_sorted(browser
     await eventually(() => cellNames(page), ['rows', 'chart', 'rows (copy)'])
   })
 }
+
+export function editor_guards_a_change_from_the_input_to_the_save_without_waiting_for_a_frame(browser, node) {
+  return withLines(browser, node, ['m v=1'], async (page) => {
+    await go(page, 'dashboards', { id: (await call(node, 'POST', '', { name: 'Plant' })).id })
+    await button(page, 'New cell').click()
+    await isSettled(page)
+    // This stops the page's frames and timers. The clock can only pause at a time that is still to come.
+    await page.clock.pauseAt(Date.now() + HOUR_MS)
+    const link = page.getByRole('link', { name: 'Query', exact: true })
+
+    await field(page, 'Kind').selectOption('Note')
+    await link.click()
+    await submit(page, 'Keep editing')
+
+    await button(page, 'Save').click()
+    await link.click()
+    await editor(page).waitFor()
+
+    // The dashboard must be stored before the test removes it.
+    await page.clock.resume()
+    await isSettled(page)
+  })
+}
