@@ -130,6 +130,9 @@ export function dashboard_keeps_its_variables_and_a_dragged_range_in_the_address
     await eventually(() => page.url(), /range=\d+-\d+/)
 
     await goBack(page)
+    // The menu's link has the values of the variables only once they have loaded for this range.
+    await cellOf(page, 'flow').getByText('102', { exact: true }).waitFor()
+    await isSettled(page)
     await button(page, 'Menu of flow').click()
     await follow(page.getByRole('link', { name: 'Open in Query' }))
     await eventually(async () => (await tableRows(page)).map((row) => row.includes('102')), [true])
