@@ -1,4 +1,4 @@
-import { useEffect } from 'preact/hooks'
+import { useLayoutEffect } from 'preact/hooks'
 import { STATE_BUCKET } from '../alerts/script'
 import { useLoaded } from '../loaded'
 import { isSystemDatabase, useAccess } from '../server/access'
@@ -19,7 +19,8 @@ export function useDatabase(given: string | undefined, privilege: 'read' | 'writ
   // The state of alerts sorts first, but is rarely what somebody looks for.
   const first = candidates.find((name) => name !== STATE_BUCKET) ?? candidates[0] ?? ''
   const database = given || (databases.includes(remembered) ? remembered : first)
-  useEffect(() => {
+  // An ordinary effect waits for the next frame, and never runs if the user has left the page by then.
+  useLayoutEffect(() => {
     if (database) latest.value = database
   }, [database])
   return { database, databases }

@@ -5,6 +5,7 @@ import { button, field, submit } from '../admin.mjs'
 import { follow, go, goBack, isAnswered, reload, visit } from '../browser.mjs'
 import { cellOf, withDashboards } from '../dashboard-page.mjs'
 import { DB, editor, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
+import { DATABASE } from '../node.mjs'
 import { signIn } from '../session.mjs'
 import { eventually, isSettled, stopSlowPolls } from '../waiting.mjs'
 
@@ -263,6 +264,19 @@ export const history_and_saved_queries_outlive_the_tab_without_passwords = (brow
     await button(page, 'Saved').click()
     await button(dialog(page), 'Delete <b>all</b>').click()
     await eventually(() => dialog(page).getByRole('alert').textContent(), /storage is full/)
+  }
+  return withExplorer(browser, node, () => write(node, hourly('m')), test)
+}
+
+export const chosen_database_reaches_the_next_page_without_waiting_for_a_frame = (browser, node) => {
+  const test = async (page) => {
+    await isSettled(page)
+    // This stops the page's frames and timers. The clock can only pause at a time that is still to come.
+    await page.clock.pauseAt(Date.now() + 3_600_000)
+    await setting(page, 'Database').selectOption(DATABASE)
+    await page.getByRole('navigation').getByRole('link', { name: 'Schema', exact: true }).click()
+    await editor(page).waitFor({ state: 'detached' })
+    equal(await setting(page, 'Database').inputValue(), DATABASE)
   }
   return withExplorer(browser, node, () => write(node, hourly('m')), test)
 }
