@@ -40,6 +40,9 @@ async function featuresFor(node) {
   return features.filter(([name]) => DIFFER_BY_LOGIN.includes(name))
 }
 
+/** Each failure waits for a deadline of minutes, so a broken page would otherwise keep its report for hours. */
+const MAX_FAILURES = 3
+
 async function run(url, rows) {
   const node = new Node(url)
   const selected = (tests) => tests.filter(([name]) => new RegExp(process.env.ONLY ?? '').test(name))
@@ -55,9 +58,12 @@ async function run(url, rows) {
   const total = onEmptyNode.length + onFilledNode.length
   const browser = await openBrowser()
   let failed = 0
+  let passed = 0
   let skipped = 0
   const runAll = async (tests) => {
     for (const [name, test] of tests) {
+      if (failed >= MAX_FAILURES) return
+
       const began = performance.now()
       const outcome = await test(browser, node).catch((error) => error)
       const took = `${((performance.now() - began) / 1000).toFixed(1)} s`
@@ -68,6 +74,7 @@ async function run(url, rows) {
         console.log(`skipped ${name} (${outcome})`)
         continue
       }
+      passed += Number(!isFailed)
       console.log(isFailed ? `FAILED ${name} (${took})\n${outcome.stack.trim()}` : `ok ${name} (${outcome ?? took})`)
     }
   }
@@ -76,7 +83,7 @@ async function run(url, rows) {
   await runAll(onFilledNode)
   await remove()
   await browser.close()
-  console.log(`${total - failed - skipped} passed, ${failed} failed, ${skipped} skipped`)
+  console.log(`${passed} passed, ${failed} failed, ${skipped} skipped of ${total}`)
   return total > skipped && failed === 0
 }
 
