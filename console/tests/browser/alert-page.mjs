@@ -30,7 +30,9 @@ export const seriesRow = (page, name) => card(page, name).locator('tbody tr')
 
 /** The form has saved once it has made way for the list. */
 export async function save(page, action) {
-  await button(page, action).click()
+  // Without this run, the alert's schedule would do the same work within the deadline.
+  const firstRun = page.waitForRequest((request) => request.method() === 'POST' && request.url().endsWith('/runs'))
+  await Promise.all([firstRun, button(page, action).click()])
   await heading(page, 'Alerts').waitFor()
 }
 

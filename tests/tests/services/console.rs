@@ -31,12 +31,13 @@ fn run(program: &str, arguments: &[&str]) {
 }
 
 /// The node starts backfills at once, so that the browser does not have to wait for them. The test of alerts listens at
-/// the allowed origin.
+/// the allowed origin. The test of a kill needs a query that the node does not end by itself when its client stalls.
 fn browser_sandbox() -> Sandbox {
     let origins = format!("[\"http://{}\"]", tools::free_address());
     Sandbox::new()
         .with("continuous_queries", "run_interval", "\"200ms\"")
         .with("notifications", "allowed_origins", &origins)
+        .with("server", "body_timeout_secs", "3600")
 }
 
 #[test]

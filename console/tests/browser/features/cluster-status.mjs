@@ -1,5 +1,5 @@
 // The Cluster page, on responses like those of a real cluster whose nodes were killed or frozen.
-import { equal } from 'node:assert/strict'
+import { deepEqual, equal } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { go } from '../browser.mjs'
 import { comparison, member, peer, pretendCluster, SYNCING } from '../cluster.mjs'
@@ -33,7 +33,8 @@ async function assertThirdNodeIsUnknown(page) {
   await page.locator('.verdict.bad', { hasText: 'db3.example.com:8086 is disconnected' }).waitFor()
   const columns = ['State', 'Data', 'Replication lag', 'Clock offset']
   const texts = () => Promise.all(columns.map((name) => cell(page, 3, name).locator('span').innerText()))
-  await eventually(texts, ['disconnected', 'unknown', 'unknown', 'unknown'])
+  // The verdict and the table come from one render. A wait would let a stale comparison expire.
+  deepEqual(await texts(), ['disconnected', 'unknown', 'unknown', 'unknown'])
   // These texts are the sign that the row is complete, because a page whose comparison hangs never settles.
   equal(await row(page, 3).locator('.good').count(), 0)
 }
@@ -81,7 +82,7 @@ export const cluster_shows_a_frozen_peer_while_the_comparison_hangs = (browser, 
     responses.replicas = undefined
     await clickReload(page)
     await assertThirdNodeIsUnknown(page)
-    await eventually(() => cell(page, 2, 'Data').innerText(), 'comparing…')
+    equal(await cell(page, 2, 'Data').innerText(), 'comparing…')
   })
 
 export const cluster_hides_old_values_when_this_node_freezes = (browser, node) =>

@@ -6,7 +6,7 @@ import { go, goBack, isAnswered } from '../browser.mjs'
 import { DB, editor, nanoseconds, tableRows, withExplorer, write } from '../exploring.mjs'
 import { HOSTILE } from '../node.mjs'
 import { withConsole } from '../session.mjs'
-import { assertAbsent, eventually } from '../waiting.mjs'
+import { assertAbsent, eventually, isSettled } from '../waiting.mjs'
 
 const MINUTE_MS = 60_000
 const ROOM = HOSTILE.replace(/[ =]/g, '\\$&')
@@ -87,6 +87,8 @@ export function spikes_are_removed_from_a_chart_and_restored_with_all_their_digi
     await assertAccessible(page, 'remove-readings-review')
     await submit(page, 'Remove 4 readings')
     await notice(page, /Removed 2 readings.*1 reading that somebody has overwritten.*1 .* no longer had/).waitFor()
+    await isSettled(page)
+    await eventually(async () => (await tableRows(page)).length > 0, true)
     await eventually(spikesInResult, [])
     await assertAccessible(page, 'remove-readings-done')
 

@@ -88,6 +88,7 @@ export function dashboard_draws_each_kind_of_cell_or_says_why_not_and_writes_not
 
     await button(cellOf(page, 'heat'), 'Show the table').click()
     await cellOf(page, 'heat').getByRole('grid').waitFor()
+    await isSettled(page)
     deepEqual(await queryRows(node, `SELECT * FROM ${quote(DB)}.."copy"`), [])
   })
 }
@@ -294,6 +295,7 @@ export function long_dashboard_loads_four_near_cells_at_once_and_cancels_them_fo
     await setting(page, 'Time range').selectOption('24h')
     await cellOf(page, 'cell 8').getByText('7', { exact: true }).waitFor()
     const hasAskedForLast = () => requests.some((request) => request.postData()?.includes('// 29'))
+    await isSettled(page)
     equal(hasAskedForLast(), false)
 
     await cellOf(page, 'cell 29').scrollIntoViewIfNeeded()

@@ -1,5 +1,5 @@
 // A dashboard on a wall.
-import { equal, ok } from 'node:assert/strict'
+import { equal, match, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
 import { button, field, submit } from '../admin.mjs'
 import { go, reload, visit, withPage } from '../browser.mjs'
@@ -100,6 +100,7 @@ export const display_keeps_itself_current_until_its_token_is_revoked = (browser,
     const dashboard = await storeDashboard(node)
     const url = await createLink(page, node, dashboard.id)
     equal(url.includes('token='), Boolean(node.user))
+    match(url, /[?&]refresh=1(&|$)/)
 
     const beside = await page.context().newPage()
     await visit(beside, url)

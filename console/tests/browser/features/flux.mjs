@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises'
 import { button } from '../admin.mjs'
 import { go, isAnswered } from '../browser.mjs'
 import { DB, editor, nanoseconds, setting, tableRows, tree, withExplorer, write } from '../exploring.mjs'
-import { eventually } from '../waiting.mjs'
+import { eventually, isSettled } from '../waiting.mjs'
 
 const BUCKET = JSON.stringify(DB)
 const ALL = `from(bucket: ${BUCKET}) |> range(start: v.timeRangeStart, stop: v.timeRangeStop)`
@@ -65,6 +65,7 @@ export const flux_writes_only_after_confirmation = (browser, node) =>
     await page.getByText('Click Run to review and confirm it').waitFor()
     await button(page, 'Run').click()
     await page.getByRole('dialog').getByText('This script writes points.').waitFor()
+    await isSettled(page)
     equal(await count(), undefined)
     await button(page.getByRole('dialog'), 'Run').click()
     await isAnswered(page)
