@@ -96,7 +96,7 @@ impl FaultProxy {
         self.set(LinkFaults::default(), LinkFaults::default());
     }
 
-    /// Resets all open connections.
+    /// Resets each open connection when it next has bytes to forward.
     pub fn reset(&self) {
         self.state.generation.fetch_add(1, Ordering::SeqCst);
         self.state.changed.notify_all();
@@ -238,6 +238,11 @@ mod tests {
         stream.read_exact(&mut [0; 300]).expect("all of it");
         assert!(start.elapsed() >= Duration::from_millis(250));
         proxy.reset();
-        assert!(matches!(stream.read(&mut [0]), Ok(0) | Err(_)));
+        stream.write_all(b"x").expect("it has not been closed yet");
+        let end = stream.read(&mut [0]).map_err(|error| error.kind());
+        assert!(
+            matches!(end, Ok(0) | Err(std::io::ErrorKind::ConnectionReset)),
+            "{end:?}"
+        );
     }
 }
