@@ -37,7 +37,7 @@ const MODULES: &[(&str, Levels)] = &[
                 "v1",
                 "v2",
             ],
-            &["admin", "promql", "v3"],
+            &["admin", "promql", "proxied", "v3"],
             &["dispatch"],
             &["clickhouse", "layers"],
         ],
@@ -149,7 +149,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("subscriber", &["http-common", "points", "storage"]),
     ("services", &[
         "auth", "change-log", "correction-protocol", "flux", "flux-reader", "flux-syntax", "http-common", "http-server", "influxql",
-        "mirror", "points", "promql", "promql-reader", "query", "re2-syntax", "replication", "sql", "storage", "subscriber", "time-zones",
+        "mirror", "points", "promql", "promql-reader", "query", "re2-syntax", "replication", "sql", "storage", "subscriber",
+        "task-script", "time-zones",
     ]),
     ("bootstrap", &["auth", "change-log", "config", "influxql", "query", "replication", "services", "storage"]),
     ("migration-node", &["auth", "change-log", "export-formats", "migration-protocol", "points", "replication", "services", "storage"]),

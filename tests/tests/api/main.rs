@@ -14,6 +14,7 @@ mod client_list;
 mod clock_changes;
 mod compat;
 mod correction_steps;
+mod delete_slips;
 mod devices;
 mod error_size;
 mod extreme_input;

@@ -87,7 +87,7 @@ const ROUTE_CASES: &[RouteCase] = &[
         "POST",
         "/api/v2/delete?bucket=db",
         DELETE_BODY,
-        [401, 401, 403, 403, 200, 200, 200],
+        [401, 401, 403, 403, 403, 200, 200],
     ),
     (
         "POST",
@@ -195,7 +195,7 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("ALTER DATABASE db RENAME TO db", "a"),
     ("SHOW CONTINUOUS QUERIES", "rba"),
     ("SHOW QUERIES", "rba"),
-    ("DELETE FROM m WHERE time < 0", "wba"),
+    ("DELETE FROM m WHERE time < 0", "ba"),
     ("DROP SERIES FROM nosuch", "wba"),
     ("DROP MEASUREMENT nosuch", "a"),
     ("SHOW USERS", "a"),

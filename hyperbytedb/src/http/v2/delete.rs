@@ -154,8 +154,13 @@ pub fn check(
         })?;
 
         let policy = bucket.policy.name.clone();
-        if identity.missing_right_to_remove(name, Some(&policy), schema) == Some(Action::Read) {
-            let message = format!("{REFUSAL}: it needs read:buckets/{} too", bucket.id());
+        if identity.missing_right_to_remove(name, Some(&policy)) == Some(Action::Read) {
+            let message = match identity.grant_to_remove(name, schema) {
+                Some(grant) => format!(
+                    "{REFUSAL}: it needs READ too, which an administrator gives with `{grant}`"
+                ),
+                None => format!("{REFUSAL}: it needs read:buckets/{} too", bucket.id()),
+            };
             return Err(ApiError::new(ErrorCode::Forbidden, message).into());
         }
         if !is_named_by_id(&bucket, parameters, identity) {
@@ -252,8 +257,8 @@ fn build_statement(
     let start = parse_time("start", &spec.start)?;
     let stop = parse_time("stop", &spec.stop)?;
     let mut conditions = vec![
-        comparison("time", None, BinaryOp::GtEq, Expr::Integer(start)),
-        comparison("time", None, before_stop, Expr::Integer(stop)),
+        comparison("time", None, BinaryOp::GtEq, time_literal(start)),
+        comparison("time", None, before_stop, time_literal(stop)),
     ];
 
     let mut measurement = None;
@@ -292,6 +297,16 @@ fn build_statement(
         })],
         condition: Expr::chain(BinaryOp::And, conditions),
     })
+}
+
+/// As a number, a time in 1970 would be refused as a timestamp that has lost its unit. But a start such as
+/// `1970-01-01T00:00:01Z` is a usual way to say "all".
+fn time_literal(time: i64) -> Expr {
+    if (1..influxql::YEAR_1971_NS).contains(&time) {
+        Expr::String(points::calendar::rfc3339(time))
+    } else {
+        Expr::Integer(time)
+    }
 }
 
 fn refusal(spec: &DeleteRequest, error: &PredicateError) -> HttpError {
@@ -358,11 +373,11 @@ mod tests {
     fn predicate_converts_to_delete_statement() {
         assert_eq!(
             statement_for("_measurement=\"m\" AND (host='a' AND \"site\"=\"b c\")").unwrap(),
-            "DELETE FROM m WHERE time >= 0 AND time < 1500000000 AND host = 'a' AND site = 'b c'"
+            "DELETE FROM m WHERE time >= 0 AND time < '1970-01-01T00:00:01.500Z' AND host = 'a' AND site = 'b c'"
         );
         assert_eq!(
             statement_for("").unwrap(),
-            "DELETE FROM /^/ WHERE time >= 0 AND time < 1500000000"
+            "DELETE FROM /^/ WHERE time >= 0 AND time < '1970-01-01T00:00:01.500Z'"
         );
     }
 

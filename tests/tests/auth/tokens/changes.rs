@@ -3,7 +3,7 @@
 use std::fs;
 
 use process_tests::client::url_encode;
-use process_tests::{Sandbox, tests_path};
+use process_tests::{Sandbox, advice, tests_path};
 use serde_json::{Value, json};
 
 use super::{Caller, OPERATOR, on_all, on_bucket, secured, set_up, succeeded, text};
@@ -355,17 +355,41 @@ fn refusal_names_the_missing_right_and_is_logged_once_with_its_token() {
 }
 
 #[test]
-fn user_who_may_only_write_still_deletes_as_in_influxdb_1() {
+fn user_who_may_only_write_removes_nothing_until_the_advised_grant() {
     let fixture = Fixture::new();
     let operator = &fixture.operator;
     operator.run(
         "",
         "CREATE USER ann WITH PASSWORD 'x'; GRANT WRITE ON first TO ann",
     );
+    let ann = operator.with("ann:x");
+    let has_points = || operator.run("first", "SELECT * FROM m").contains("values");
 
-    operator.with("ann:x").run("first", "DELETE FROM m");
+    let mut refusals = vec![ann.send("POST", "/api/v2/delete?bucket=first", ALWAYS.as_bytes())];
+    for statement in [
+        "DELETE FROM m",
+        "DELETE FROM autogen.m",
+        "DELETE FROM absent, m",
+        "DELETE WHERE time < now()",
+        "DROP SERIES FROM /m/",
+        "DROP CONTINUOUS QUERY stored ON first",
+    ] {
+        refusals.push(ann.query("first", statement));
+    }
+    for refusal in &refusals {
+        assert_eq!(refusal.status, 403, "{}", refusal.text());
+        assert_eq!(
+            advice::find(&refusal.text(), "GRANT"),
+            "GRANT ALL ON first TO ann"
+        );
+    }
+    ann.run("first", "DELETE FROM absent; DROP SERIES FROM absent");
+    assert_eq!(ann.write("first", "m v=2 2").status, 204);
+    assert!(has_points());
 
-    assert!(!operator.run("first", "SELECT * FROM m").contains("values"));
+    operator.run("", advice::find(&refusals[0].text(), "GRANT"));
+    ann.run("first", "DELETE FROM m");
+    assert!(!has_points());
 }
 
 #[test]

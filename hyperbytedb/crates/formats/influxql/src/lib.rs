@@ -37,6 +37,7 @@ mod quote;
 mod reduce;
 mod time_literal;
 mod time_range;
+mod time_slip;
 mod token;
 mod validate;
 mod walk;
@@ -65,6 +66,7 @@ pub use time_range::{
     ConditionError, SplitCondition, TimeRange, condition_without_time, split_condition,
     split_select_condition,
 };
+pub use time_slip::{TimeSlip, YEAR_1971_NS, find_time_slip};
 pub use validate::{
     ValidateError, validate_cardinality_dimension, validate_continuous_select, validate_select,
     validate_select_at,

@@ -26,7 +26,7 @@ impl Expr {
     }
 
     /// The expression inside any number of enclosing parentheses.
-    pub(crate) fn without_parentheses(&self) -> &Expr {
+    pub fn without_parentheses(&self) -> &Expr {
         let mut expr = self;
         while let Expr::Paren(inner) = expr {
             expr = inner;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use influxql::quote_ident;
 use query::context::DatabaseAccess;
 use storage::{
     Action, Bucket, Engine, Permission, PermissionScope, Privilege, ResourceId, ResourceType,
@@ -231,46 +232,37 @@ impl Identity {
         self.can_use_policy(action, &bucket.database.name, Some(&bucket.policy.name))
     }
 
-    /// Returns true for a token, and for a 1.x account of InfluxDB 2.x. Devices get these, so their right to write only
-    /// adds points, while that of a user also removes them, as in InfluxDB 1.x.
+    /// Returns true for a token, and for a 1.x account of InfluxDB 2.x. Both have permissions, and no privileges.
     #[must_use]
     pub fn is_token_or_account(&self, schema: &Schema) -> bool {
         !self.is_admin() && (self.token_id().is_some() || self.is_login_for_v1_clients(schema))
     }
 
     /// The right that is missing to remove points of a policy, or for `None` to remove anything from the whole database.
-    /// The identity must have been refreshed under the same lock.
+    /// Devices get the right to write, so that alone only adds points.
     #[must_use]
-    pub fn missing_right_to_remove(
-        &self,
-        database: &str,
-        policy: Option<&str>,
-        schema: &Schema,
-    ) -> Option<Action> {
-        let allows = |identity: &Self, action| match policy {
-            Some(_) => identity.can_use_policy(action, database, policy),
-            None => identity.can_use_database(action, database),
+    pub fn missing_right_to_remove(&self, database: &str, policy: Option<&str>) -> Option<Action> {
+        let allows = |action| match policy {
+            Some(_) => self.can_use_policy(action, database, policy),
+            None => self.can_use_database(action, database),
         };
-        if !allows(self, Action::Write) {
-            return Some(Action::Write);
-        }
-
-        let may_remove = !self.is_token_or_account(schema)
-            || allows(self, Action::Read)
-            || self
-                .without_shared_account(schema)
-                .is_some_and(|user| allows(&user, Action::Write));
-        (!may_remove).then_some(Action::Read)
+        [Action::Write, Action::Read]
+            .into_iter()
+            .find(|action| !allows(*action))
     }
 
-    /// The user alone, if the name and the password are also those of a 1.x account.
-    fn without_shared_account(&self, schema: &Schema) -> Option<Self> {
-        let Login::SharedPassword { .. } = self.login()? else {
-            return None;
-        };
-        let user = schema.user(self.name()?).ok()?;
-        let user = AuthenticatedUser::for_user(user, Login::Password, schema);
-        Some(Self::User(Arc::new(user)))
+    /// The statement that lets a user remove points from a database that the user may only write. `None` for anybody else.
+    #[must_use]
+    pub fn grant_to_remove(&self, database: &str, schema: &Schema) -> Option<String> {
+        let lacks_only_read = self.missing_right_to_remove(database, None) == Some(Action::Read);
+        let user = self
+            .name()
+            .filter(|_| lacks_only_read && !self.is_token_or_account(schema))?;
+        Some(format!(
+            "GRANT ALL ON {} TO {}",
+            quote_ident(database),
+            quote_ident(user)
+        ))
     }
 
     /// Returns true if a permission names this very bucket by its id.

@@ -42,7 +42,7 @@ pub use credentials::{
 pub use error::AuthError;
 pub use identity::{AuthenticatedUser, Identity, Login};
 pub use password::{PasswordChecker, hash_password, is_supported_hash, verify_password};
-pub use permit::Permit;
+pub use permit::{Permit, removes_something};
 pub use public_routes::PublicRoutes;
 pub use rights::Rights;
 pub use scope::{

@@ -9,7 +9,7 @@
 
 use std::sync::Arc;
 
-use influxql::ast::Statement;
+use influxql::ast::{Measurement, MeasurementName, Source, Statement};
 use query::error::QueryError;
 use query::kind::{StatementEffect, statement_kind};
 use storage::{Action, DatabasePin, Engine, Schema, StorageError};
@@ -59,10 +59,20 @@ impl Permit {
             }
             _ => return Self::unchecked(identity, statement, names, schema),
         };
+        let database = names.database;
+        if identity.grant_to_remove(database, schema).is_some()
+            && deletes_only_absent_measurements(statement, database, schema)
+        {
+            // The measurement may exist by the time that the statement runs, so it must not run at all.
+            let scope = Some(Arc::new(Scope::without_deletes()));
+            return Ok(Self {
+                scope,
+                ..Self::unpinned(identity)
+            });
+        }
         if let Some(permit) = Self::scoped(&identity, statement, names, schema)? {
             return Ok(permit);
         }
-        let database = names.database;
         authorize_statement(&identity, statement, database)?;
         check_right_to_remove(&identity, statement, database, schema)?;
         let pins = if lists_readable_databases(statement) {
@@ -113,9 +123,9 @@ impl Permit {
         let Some(builder) = ScopeBuilder::for_statement(identity, statement, names, schema) else {
             return Ok(None);
         };
-        let scope = builder
-            .build(statement)
-            .map_err(|(action, name)| missing_privilege(identity, statement, action, &name))?;
+        let scope = builder.build(statement).map_err(|(action, name)| {
+            missing_privilege(identity, statement, action, &name, schema)
+        })?;
         let databases = scope.buckets.iter().map(|(_, database, _)| database);
         let pins = databases
             .chain(&scope.databases)
@@ -148,7 +158,37 @@ impl Permit {
     }
 }
 
-/// Checks the statements for which a user needs only the right to write, although they remove something.
+/// Returns true for the statements that InfluxDB allows with the right to write alone, although they remove something.
+#[must_use]
+pub fn removes_something(statement: &Statement) -> bool {
+    matches!(
+        statement,
+        Statement::Delete(_) | Statement::DropSeries(_) | Statement::DropContinuousQuery { .. }
+    )
+}
+
+/// Returns true for a delete whose sources all name measurements that do not exist. InfluxDB accepts it from a user who may
+/// only write, and it does no harm.
+fn deletes_only_absent_measurements(
+    statement: &Statement,
+    database: &str,
+    schema: &Schema,
+) -> bool {
+    let (Statement::Delete(delete) | Statement::DropSeries(delete)) = statement else {
+        return false;
+    };
+    let is_absent = |source: &Source| {
+        matches!(source, Source::Measurement(Measurement { name: MeasurementName::Name(name), database: None, .. })
+            if schema.measurement_tables(database, name).is_empty())
+    };
+
+    // A mapping could lead to the measurement in another database.
+    schema.mappings_for_database(database).next().is_none()
+        && !delete.sources.is_empty()
+        && delete.sources.iter().all(is_absent)
+}
+
+/// Checks that a statement which [`removes_something`] comes with the right to read too.
 fn check_right_to_remove(
     identity: &Identity,
     statement: &Statement,
@@ -161,8 +201,10 @@ fn check_right_to_remove(
         _ => return Ok(()),
     };
 
-    match identity.missing_right_to_remove(database, None, schema) {
-        Some(action) => Err(missing_privilege(identity, statement, action, database)),
+    match identity.missing_right_to_remove(database, None) {
+        Some(action) => Err(missing_privilege(
+            identity, statement, action, database, schema,
+        )),
         None => Ok(()),
     }
 }
@@ -172,10 +214,17 @@ fn missing_privilege(
     statement: &Statement,
     action: Action,
     name: &str,
+    schema: &Schema,
 ) -> Forbidden {
-    let privilege = match action {
-        Action::Read => format!("READ on {name}"),
-        Action::Write => format!("WRITE on {name}"),
+    let grant = identity
+        .grant_to_remove(name, schema)
+        .filter(|_| removes_something(statement));
+    let privilege = match (action, grant) {
+        (Action::Read, Some(grant)) => {
+            format!("READ on {name} too, which an administrator gives with `{grant}`")
+        }
+        (Action::Read, None) => format!("READ on {name}"),
+        (Action::Write, _) => format!("WRITE on {name}"),
     };
     Forbidden::statement(identity, statement, privilege)
 }

@@ -50,6 +50,16 @@ pub struct Scope {
 }
 
 impl Scope {
+    /// The scope of a delete that does nothing.
+    pub(crate) fn without_deletes() -> Self {
+        Self {
+            statement: ScopedStatement::Deletes(Vec::new()),
+            visible: VisibleDatabases::new(),
+            buckets: BTreeSet::new(),
+            databases: BTreeSet::new(),
+        }
+    }
+
     /// The statement to run instead of `original`. Deletes are split instead.
     #[must_use]
     pub fn to_run<'a>(&'a self, original: &'a Statement) -> &'a Statement {
@@ -249,9 +259,7 @@ impl<'a> ScopeBuilder<'a> {
         let unchanged = || vec![(database.to_string(), into_statement(delete.clone()))];
         let is_mapped = self.names.uses_mappings
             && self.schema.mappings_for_database(database).next().is_some();
-        let missing_on_database =
-            self.identity
-                .missing_right_to_remove(database, None, self.schema);
+        let missing_on_database = self.identity.missing_right_to_remove(database, None);
         if !is_mapped && !self.needs_default_bucket && missing_on_database.is_none() {
             self.scope.databases.insert(database.to_string());
             return Ok(unchanged());
@@ -283,7 +291,7 @@ impl<'a> ScopeBuilder<'a> {
                 let policy = Some(bucket.policy.name.as_str());
                 let identity = self.identity;
                 if let Some(action) =
-                    identity.missing_right_to_remove(&bucket.database.name, policy, self.schema)
+                    identity.missing_right_to_remove(&bucket.database.name, policy)
                 {
                     return Err((action, database.to_string()));
                 }

@@ -82,7 +82,7 @@ impl ChangeLine {
     }
 }
 
-/// Logs a change that was refused for lack of a right. Each minute has room for a few different ones.
+/// Logs a change that was refused for lack of a right, or as a slip. Each minute has room for a few different ones.
 pub fn log_refusal(what: &str, actor: &Actor, engine: &Engine) {
     let line = engine.with_schema(|schema| ChangeLine::new(what, actor, schema));
     let is_due = REFUSALS.lock().is_due(line.clone());

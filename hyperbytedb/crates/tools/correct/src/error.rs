@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use client::connection::ConnectionError;
 use correction_protocol::TombstoneCount;
-use influxql::{ConditionError, ParseError};
+use influxql::{ConditionError, ParseError, TimeSlip};
 use points::FieldType;
 
 pub type Result<T, E = CorrectError> = std::result::Result<T, E>;
@@ -132,39 +132,6 @@ pub enum StatementError {
     TooDeep,
     #[error("the regular expression /{pattern}/ cannot be used: {reason}")]
     Regex { pattern: String, reason: String },
-}
-
-/// A bound on `time` that almost certainly means another time than was intended.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum TimeSlip {
-    #[error(
-        "time is compared with {bound}, which is no date, because it has no single quotes; write the date as '{date}'"
-    )]
-    UnquotedDate { bound: String, date: String },
-    #[error(
-        "time is compared with {number}, which counts nanoseconds, because it has no unit; write {number}{unit} for \
-         {intended}, or '{literal}' if you do mean that time"
-    )]
-    TimeWithoutUnit {
-        number: i64,
-        unit: &'static str,
-        intended: String,
-        literal: String,
-    },
-    #[error(
-        "the bound on time adds or subtracts {0} nanoseconds, because that number has no unit; write {0}s for seconds, \
-         {0}d for days, or {0}ns if you do mean nanoseconds"
-    )]
-    OffsetWithoutUnit(i64),
-    #[error(
-        "time is compared with {duration}, which counts from 1970; write now() - {age}, or '{literal}' if you do \
-         mean that time"
-    )]
-    DurationWithoutNow {
-        duration: String,
-        age: String,
-        literal: String,
-    },
 }
 
 /// Why the statement cannot be applied to one point.

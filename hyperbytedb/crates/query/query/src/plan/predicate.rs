@@ -26,7 +26,7 @@ pub fn translate(expr: Expr) -> Result<Predicate, QueryError> {
 }
 
 fn translate_within(expr: &Expr, max_depth: usize) -> Result<Condition, QueryError> {
-    let expr = without_parentheses(expr);
+    let expr = expr.without_parentheses();
     if let Some(op) = logical_operator(expr)
         && max_depth > 0
     {
@@ -49,17 +49,10 @@ fn translate_within(expr: &Expr, max_depth: usize) -> Result<Condition, QueryErr
     Ok(Condition::Computed(Arc::new(ExpressionTest::new(expr)?)))
 }
 
-fn without_parentheses(mut expr: &Expr) -> &Expr {
-    while let Expr::Paren(inner) = expr {
-        expr = inner;
-    }
-    expr
-}
-
 /// `AND` or `OR`, if the expression is one whose sides can be evaluated apart. An `OR` with a number or a string is
 /// never true, whatever its other side is.
 fn logical_operator(expr: &Expr) -> Option<BinaryOp> {
-    let is_condition = |side: &Expr| matches!(without_parentheses(side), Expr::Binary { op, .. } if op.is_condition());
+    let is_condition = |side: &Expr| matches!(side.without_parentheses(), Expr::Binary { op, .. } if op.is_condition());
     let Expr::Binary { op, lhs, rhs } = expr else {
         return None;
     };
@@ -73,7 +66,7 @@ fn operands(expr: &Expr, op: BinaryOp) -> Vec<&Expr> {
     let mut operands = Vec::new();
     let mut stack = vec![expr];
     while let Some(expr) = stack.pop() {
-        let expr = without_parentheses(expr);
+        let expr = expr.without_parentheses();
         match expr {
             Expr::Binary { lhs, rhs, .. } if logical_operator(expr) == Some(op) => {
                 stack.extend([&**rhs, &**lhs]);

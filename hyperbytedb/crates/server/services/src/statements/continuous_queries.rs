@@ -144,7 +144,7 @@ fn check_retention(
     Ok(())
 }
 
-fn sources(select: &SelectStatement) -> Vec<Measurement> {
+pub(super) fn sources(select: &SelectStatement) -> Vec<Measurement> {
     let mut sources = Vec::new();
     let mut without_target = SelectStatement {
         target: None,

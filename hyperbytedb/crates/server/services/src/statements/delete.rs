@@ -7,11 +7,14 @@ mod keys;
 mod name_condition;
 mod predicate;
 mod request_policy;
+mod roll_ups;
+mod slips;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use auth::{Permit, ScopedStatement, deletes_from_default_bucket};
+use change_log::{describe_refused, log_refusal};
 use influxql::ast::{DeleteSeries, Expr, MeasurementName, Source, Statement};
 use influxql::split_condition;
 use query::context::QueryContext;
@@ -42,6 +45,16 @@ struct PlannedDelete {
     time: TimeSpan,
 }
 
+impl PlannedDelete {
+    /// The tables with series that it reaches on this node.
+    fn tables(&self, engine: &Engine) -> Result<Vec<Arc<Table>>, QueryError> {
+        let scope = (self.policy.clone(), self.measurements.clone());
+        let mut tables = tables_in_scopes(&[scope], engine, &self.database)?;
+        tables.retain(|table| engine.has_series(table));
+        Ok(tables)
+    }
+}
+
 /// Executes a `DELETE` or a `DROP SERIES`. All its parts are checked before the first is applied.
 ///
 /// # Errors
@@ -58,7 +71,6 @@ pub(super) fn execute(
         Some(ScopedStatement::Deletes(parts)) => parts.as_slice(),
         _ => &unscoped,
     };
-    let scopes = delete_scopes(&series_to_delete(statement)?.sources)?;
     // This comes before the tables are read, since the missing points may arrive meanwhile.
     let completeness = check_node_is_complete(engine);
 
@@ -68,15 +80,19 @@ pub(super) fn execute(
             database: database.clone(),
             ..context.clone()
         };
-        for delete in plan(part, schema_context, &part_context)? {
-            match engine.with_schema(|schema| NamedPolicies::find(&scopes, context, schema)) {
-                Some(named) => deletes.extend(named.confine(delete, engine)?),
-                None => deletes.push(delete),
-            }
-        }
+        deletes.extend(plan(part, schema_context, &part_context)?);
     }
 
-    guard_absent_tags(&mut deletes, &completeness, engine)?;
+    // The error comes with status 200, which a nightly job takes for success. So the log says it too.
+    let deletes =
+        guard(statement, deletes, &completeness, engine, context).inspect_err(|error| {
+            let what = format!(
+                "{} db={}: {error}",
+                describe_refused(statement),
+                context.database
+            );
+            log_refusal(&what, schema_context.actor, engine);
+        })?;
 
     for delete in deletes {
         permit.verify(engine)?;
@@ -93,6 +109,37 @@ pub(super) fn execute(
             .apply(&change, schema_context.actor)?;
     }
     Ok(())
+}
+
+/// Refuses a statement that would evidently remove more than was meant. Otherwise returns its deletes, narrowed so that they
+/// remove no more on other members than on this one. `completeness` is that of the node before they were planned.
+fn guard(
+    statement: &Statement,
+    planned: Vec<PlannedDelete>,
+    completeness: &Result<(), ReplicationError>,
+    engine: &Engine,
+    context: &QueryContext,
+) -> Result<Vec<PlannedDelete>, QueryError> {
+    let written = series_to_delete(statement)?;
+    let scopes = delete_scopes(&written.sources)?;
+
+    let named_policies = engine.with_schema(|schema| NamedPolicies::find(&scopes, context, schema));
+    let mut deletes = Vec::new();
+    for delete in planned {
+        match &named_policies {
+            Some(named) => deletes.extend(named.confine(delete, engine)?),
+            None => deletes.push(delete),
+        }
+    }
+
+    if let Some(condition) = &written.condition {
+        let now_ns = context.now_ns;
+        slips::check_quoted_keys(condition, statement, now_ns)?;
+        slips::check_times(condition, &deletes, completeness.is_ok(), now_ns, engine)?;
+    }
+    guard_absent_tags(statement, &mut deletes, completeness, engine)?;
+    roll_ups::check_roll_ups(written, &scopes, &deletes, &context.database, engine)?;
+    Ok(deletes)
 }
 
 fn series_to_delete(statement: &Statement) -> Result<&DeleteSeries, QueryError> {

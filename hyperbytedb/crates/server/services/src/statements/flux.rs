@@ -38,6 +38,7 @@ pub use self::notifier::{Deliveries, NotificationSettings, Notifier, RunKind};
 pub use self::post::PostError;
 pub use self::script::FluxScript;
 pub use self::secrets::check_secret_right;
+pub(super) use self::storage::find_bucket;
 use self::storage::{NodeBudget, NodeStorage};
 pub use self::task::TaskRun;
 use super::admission::QueryPermit;

@@ -2,7 +2,10 @@
 
 use std::sync::{Arc, OnceLock};
 
-use auth::{Forbidden, Permit, RequestNames, authorize, authorize_statement, is_about_points};
+use auth::{
+    Forbidden, Permit, RequestNames, authorize, authorize_statement, is_about_points,
+    removes_something,
+};
 use change_log::{Actor, describe_refused, log_refusal};
 use http_server::layers::RequestId;
 use influxql::ast::{Query, Statement};
@@ -73,9 +76,22 @@ impl QueryRequest {
             Statement::KillQuery { id, .. } if running.belongs_to(*id, identity) => Ok(()),
             // As in InfluxDB 2.x, a token's missing right on points is an error of that statement, when it runs.
             _ if identity.token_id().is_some() && is_about_points(statement) => Ok(()),
-            _ => authorize_statement(identity, statement, &self.database)
-                .or_else(|refusal| self.check_rights_on_buckets(statement, refusal)),
+            _ => match authorize_statement(identity, statement, &self.database) {
+                Ok(()) => self.check_right_to_remove(statement),
+                Err(refusal) => self.check_rights_on_buckets(statement, refusal),
+            },
         })
+    }
+
+    /// A user who lacks this right gets status 403 as for any other privilege, so that a script notices.
+    fn check_right_to_remove(&self, statement: &Statement) -> Result<(), Forbidden> {
+        let identity = self.actor.identity();
+        if identity.is_admin() || identity.token_id().is_some() || !removes_something(statement) {
+            return Ok(());
+        }
+        self.engine
+            .with_schema(|schema| Permit::issue(identity, statement, self.names(), schema))
+            .map(drop)
     }
 
     /// Call it for a statement that does not run for lack of a right.

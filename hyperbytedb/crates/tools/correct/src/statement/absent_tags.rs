@@ -11,7 +11,7 @@ use influxql::ast::{BinaryOp, DataType, Expr};
 
 use super::condition::compile_regex;
 use super::schema::Schema;
-use super::term::{is_measurement_key, without_parentheses};
+use super::term::is_measurement_key;
 use super::{is_selected, source_patterns};
 use crate::error::StatementError;
 
@@ -65,7 +65,7 @@ struct Judge<'a> {
 
 impl Judge<'_> {
     fn selection(&self, condition: &Expr, measurement: &str) -> Selection {
-        let Expr::Binary { op, lhs, rhs } = without_parentheses(condition) else {
+        let Expr::Binary { op, lhs, rhs } = condition.without_parentheses() else {
             return Selection::AsInQuery;
         };
 
@@ -80,7 +80,7 @@ impl Judge<'_> {
             };
         }
 
-        let (name, cast, operand) = match (without_parentheses(lhs), without_parentheses(rhs)) {
+        let (name, cast, operand) = match (lhs.without_parentheses(), rhs.without_parentheses()) {
             (key @ Expr::VarRef { name, cast }, operand)
             | (operand, key @ Expr::VarRef { name, cast })
                 if !key.is_time() =>

@@ -11,7 +11,7 @@ use re2_syntax::translate_regex;
 use regex::Regex;
 use serde::Serialize;
 
-use super::term::{Binder, Key, MAX_DEPTH, Operand, Term, without_parentheses};
+use super::term::{Binder, Key, MAX_DEPTH, Operand, Term};
 use super::time_bound::compared_times;
 use crate::error::{PointError, StatementError};
 use crate::point::{Fields, Point};
@@ -59,7 +59,7 @@ impl Condition {
             return Err(StatementError::TooDeep);
         }
 
-        let expression = without_parentheses(expression);
+        let expression = expression.without_parentheses();
         let (op, left, right) = match expression {
             Expr::Boolean(value) => return Ok(Self::Constant(*value)),
             Expr::Binary { op, lhs, rhs } if op.is_condition() => (*op, lhs.as_ref(), rhs.as_ref()),
@@ -78,7 +78,7 @@ impl Condition {
             });
         }
 
-        if without_parentheses(left).is_time() || without_parentheses(right).is_time() {
+        if left.without_parentheses().is_time() || right.without_parentheses().is_time() {
             return compared_times(op, left, right, binder.now, binder.zone).map(Self::Time);
         }
 

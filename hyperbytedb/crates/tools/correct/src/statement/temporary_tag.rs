@@ -4,7 +4,7 @@ use correction_protocol::DatabaseDescription;
 use influxql::ast::Expr;
 use influxql::{CorrectionStatement, quote_ident};
 
-use super::term::{is_measurement_key, without_parentheses};
+use super::term::is_measurement_key;
 use crate::error::{CorrectError, PointError};
 
 /// Adds the advice to that refusal, and returns any other error as it is.
@@ -56,7 +56,7 @@ fn target_measurements(statement: &CorrectionStatement) -> String {
         .find(|one| is_measurement_key(&one.name, one.cast))
         .and_then(|one| one.value.as_ref());
 
-    match new_name.map(without_parentheses) {
+    match new_name.map(Expr::without_parentheses) {
         Some(Expr::String(name)) => quote_ident(name),
         // Each point may get another name.
         Some(_) => "/.*/".to_string(),

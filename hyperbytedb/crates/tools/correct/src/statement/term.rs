@@ -170,13 +170,6 @@ pub fn is_measurement_key(name: &str, cast: Option<DataType>) -> bool {
     name == "_name" && cast.is_none()
 }
 
-pub fn without_parentheses(mut expression: &Expr) -> &Expr {
-    while let Expr::Paren(inner) = expression {
-        expression = inner;
-    }
-    expression
-}
-
 /// Resolves names for one measurement.
 pub struct Binder<'a> {
     pub schema: &'a Rc<Schema>,
@@ -212,7 +205,7 @@ impl Binder<'_> {
             return Err(StatementError::TooDeep);
         }
 
-        let expression = without_parentheses(expression);
+        let expression = expression.without_parentheses();
         let unsupported = || StatementError::Unsupported(expression.to_string());
         let number = |operand: &Expr| {
             let term = self.term(operand, depth + 1)?;

@@ -4,7 +4,6 @@ use influxql::Assignment;
 use influxql::ast::{BinaryOp, Expr};
 use points::line_protocol::{MAX_TIME, MIN_TIME};
 
-use super::term::without_parentheses;
 use crate::error::{PointError, StatementError};
 
 /// The ratios between the units of timestamps.
@@ -56,9 +55,9 @@ impl TimeMove {
 }
 
 fn split_operation(expression: &Expr) -> Option<(&Expr, BinaryOp, &Expr)> {
-    match without_parentheses(expression) {
+    match expression.without_parentheses() {
         Expr::Binary { op, lhs, rhs } => {
-            Some((without_parentheses(lhs), *op, without_parentheses(rhs)))
+            Some((lhs.without_parentheses(), *op, rhs.without_parentheses()))
         }
         _ => None,
     }
@@ -86,7 +85,7 @@ fn parse_scaling(expression: &Expr) -> Option<TimeMove> {
 fn parse_shift(expression: &Expr) -> Option<TimeMove> {
     let mut rest = expression;
     let mut shift_ns = 0_i64;
-    while !without_parentheses(rest).is_time() {
+    while !rest.without_parentheses().is_time() {
         (rest, shift_ns) = match split_operation(rest)? {
             (other, BinaryOp::Add, Expr::Duration(length_ns))
             | (Expr::Duration(length_ns), BinaryOp::Add, other) => {

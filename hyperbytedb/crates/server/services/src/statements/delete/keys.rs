@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use influxql::ast::{BinaryOp, DataType, Expr};
+use influxql::ast::{BinaryOp, DataType, Expr, Statement};
+use influxql::quote_ident;
 use query::error::QueryError;
 use query::system_names::MEASUREMENT_KEY;
 use replication::{Duty, ReplicationError, check_duty};
@@ -12,12 +13,13 @@ use storage::{Engine, MeasurementScope, SeriesPredicate, Table};
 use super::predicate::MAX_CONDITION_DEPTH;
 use super::{DeleteScope, PlannedDelete, tables_in_scopes};
 
-/// Refuses the deletes that select series merely because none of their measurements has a key of the condition.
-/// `completeness` is that of the node before the deletes were planned.
+/// Refuses the deletes that select series merely because their measurement lacks a key of the condition. Each measurement of
+/// each policy is judged by itself, since a roll-up often lacks the tags of its source. `completeness` is that of the node before the deletes were planned.
 ///
 /// If this node has no series for them, they are accepted, so that a clean-up can be repeated. Another member may have
 /// some, and there they reach only the series that have the tag.
 pub(super) fn guard_absent_tags(
+    statement: &Statement,
     deletes: &mut [PlannedDelete],
     completeness: &Result<(), ReplicationError>,
     engine: &Engine,
@@ -32,10 +34,8 @@ pub(super) fn guard_absent_tags(
 
         let mut tables = Vec::new();
         for delete in &*group {
-            let scope = (delete.policy.clone(), delete.measurements.clone());
-            tables.extend(tables_in_scopes(&[scope], engine, &delete.database)?);
+            tables.extend(delete.tables(engine)?);
         }
-        tables.retain(|table| engine.has_series(table));
         if tables.is_empty() {
             for delete in group {
                 delete.series = guarded.clone();
@@ -45,22 +45,70 @@ pub(super) fn guard_absent_tags(
 
         let is_tag = |key: &str| tables.iter().any(|table| table.tag_value_count(key) > 0);
         if let AbsentKey::Selects(key) = find_absent_key(&series, &is_tag)? {
-            return Err(absent_key_error(key, completeness));
+            require_completeness(key, completeness)?;
+            return Err(QueryError::Invalid(format!(
+                "{key:?} is no tag of the selected measurements, so its comparison is true for every series, and nothing \
+                 was deleted: check the key with SHOW TAG KEYS"
+            )));
+        }
+
+        let filter = series.filter()?;
+        for table in tables
+            .iter()
+            .filter(|table| engine.may_have_series(table, &filter))
+        {
+            let is_tag = |key: &str| table.tag_value_count(key) > 0;
+            if let AbsentKey::Selects(key) = find_absent_key(&series, &is_tag)? {
+                require_completeness(key, completeness)?;
+                return Err(untagged_measurement_error(key, table, statement));
+            }
         }
     }
     Ok(())
 }
 
-fn absent_key_error(key: &str, completeness: &Result<(), ReplicationError>) -> QueryError {
+fn require_completeness(
+    key: &str,
+    completeness: &Result<(), ReplicationError>,
+) -> Result<(), QueryError> {
     match completeness {
-        Ok(()) => QueryError::Invalid(format!(
-            "{key:?} is no tag of the selected measurements, so its comparison is true for every series, and nothing was \
-             deleted: check the key with SHOW TAG KEYS"
-        )),
-        Err(cause) => QueryError::Unavailable(format!(
+        Ok(()) => Ok(()),
+        Err(cause) => Err(QueryError::Unavailable(format!(
             "only a complete node can tell whether {key:?} is a tag: use one ({cause})"
-        )),
+        ))),
     }
+}
+
+fn untagged_measurement_error(key: &str, table: &Table, statement: &Statement) -> QueryError {
+    let mut advice = statement.clone();
+    if let Statement::Delete(delete) | Statement::DropSeries(delete) = &mut advice {
+        let has_tag = Expr::Binary {
+            op: BinaryOp::NotEq,
+            lhs: Box::new(Expr::VarRef {
+                name: key.to_string(),
+                cast: None,
+            }),
+            rhs: Box::new(Expr::String(String::new())),
+        };
+        let condition = delete.condition.take().map(|condition| match condition {
+            Expr::Binary {
+                op: BinaryOp::Or, ..
+            } => Expr::Paren(Box::new(condition)),
+            other => other,
+        });
+        delete.condition = Expr::chain(
+            BinaryOp::And,
+            condition.into_iter().chain([has_tag]).collect::<Vec<_>>(),
+        );
+    }
+
+    let name = table.name();
+    QueryError::Invalid(format!(
+        "nothing was deleted: {}.{} has no tag {key:?}, so its comparison is true for every series there; run `{advice}` \
+         to spare the series without that tag, or use DELETE FROM policy.measurement for those that have it",
+        quote_ident(&name.policy),
+        quote_ident(&name.measurement),
+    ))
 }
 
 /// What the keys that are no tags do to a condition.

@@ -182,6 +182,17 @@ impl<'a> NodeStorage<'a> {
     }
 }
 
+/// The bucket that a script names.
+pub(in crate::statements) fn find_bucket<'s>(
+    name: &BucketRef,
+    schema: &'s Schema,
+) -> Option<Bucket<'s>> {
+    match name {
+        BucketRef::Name(name) => schema.bucket_by_name(name),
+        BucketRef::Id(id) => ResourceId::parse(id).and_then(|id| schema.bucket_by_id(id)),
+    }
+}
+
 /// Finds a bucket that may be read or written. Whoever has no right on a bucket cannot tell whether it exists.
 pub fn authorize<'s>(
     identity: &Identity,
@@ -189,10 +200,7 @@ pub fn authorize<'s>(
     access: Access,
     schema: &'s Schema,
 ) -> Result<Bucket<'s>, FluxError> {
-    let bucket = match name {
-        BucketRef::Name(name) => schema.bucket_by_name(name),
-        BucketRef::Id(id) => ResourceId::parse(id).and_then(|id| schema.bucket_by_id(id)),
-    };
+    let bucket = find_bucket(name, schema);
     let action = match access {
         Access::Read => Action::Read,
         Access::Write => Action::Write,
