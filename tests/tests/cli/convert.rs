@@ -51,6 +51,36 @@ fn conversion_ignores_encoding_and_line_endings() {
 }
 
 #[test]
+fn variable_of_influxdb_turns_authentication_on_but_never_off() {
+    const VARIABLE: &str = "INFLUXDB_HTTP_AUTH_ENABLED";
+    let sandbox = Sandbox::new();
+    for (key, variable, expected) in [
+        ("", "true", true),
+        ("auth-enabled = false", "1", true),
+        ("auth-enabled = true", "false", true),
+        ("auth-enabled = false", "", false),
+        ("", "false", false),
+    ] {
+        fs::write(
+            sandbox.path().join("influxdb.conf"),
+            format!("[http]\n{key}"),
+        )
+        .unwrap();
+        let mut convert = sandbox.command(&["config", "convert", "influxdb.conf"]);
+        let output = convert.env(VARIABLE, variable).output().unwrap();
+
+        let settings: toml::Table = String::from_utf8(output.stdout).unwrap().parse().unwrap();
+        assert_eq!(
+            settings["auth"]["enabled"],
+            expected.into(),
+            "{key} {variable}"
+        );
+        let notes = String::from_utf8(output.stderr).unwrap();
+        assert!(expected || notes.contains(VARIABLE), "{notes}");
+    }
+}
+
+#[test]
 fn text_in_a_variable_stays_text_whatever_it_looks_like() {
     let sandbox = Sandbox::new();
     for text in ["007", "1e3", "true", "[x]", "12345"] {

@@ -18,6 +18,8 @@ use super::{Config, Flush};
 /// InfluxDB's settings by their lowercase paths, such as `http.auth-enabled` and `udp.1.database`.
 pub(super) type InfluxDbKeys = BTreeMap<String, Value>;
 
+/// The variable by which InfluxDB 1.x requires credentials, whatever its file says.
+pub const AUTH_VARIABLE: &str = "INFLUXDB_HTTP_AUTH_ENABLED";
 /// InfluxDB's only listener that has no equivalent. It is reported only if it is enabled.
 pub(super) const OPENTSDB: &str = "opentsdb";
 const HEADERS_PREFIX: &str = "http.headers.";
@@ -68,17 +70,23 @@ impl ConvertedConfig {
     }
 }
 
-/// Converts the text of an `influxdb.conf`.
+/// Converts the text of an `influxdb.conf`. `auth_variable` is the value of [`AUTH_VARIABLE`]. It can only turn
+/// authentication on, because this process need not have InfluxDB's environment.
 ///
 /// # Errors
 /// When the text is not valid TOML.
-pub fn convert(text: &str) -> Result<ConvertedConfig, String> {
+pub fn convert(text: &str, auth_variable: Option<&str>) -> Result<ConvertedConfig, String> {
     let table = text
         .parse()
         .map_err(|error| describe_toml_error(text, &error))?;
     let mut converted = convert_keys(&flatten(&table));
     add_default_bind_addresses(&mut converted);
-    if is_of_influxdb_1(&table) {
+    if auth_variable.and_then(parse_bool) == Some(true) {
+        converted.added.push(format!(
+            "{AUTH_VARIABLE} is true, which overrides InfluxDB's file; auth.enabled = true does the same"
+        ));
+        set_key(&mut converted.settings, "auth.enabled", true);
+    } else if is_of_influxdb_1(&table) {
         add_default_authentication(&mut converted);
     }
     Ok(converted)
@@ -91,17 +99,20 @@ fn is_of_influxdb_1(file: &Table) -> bool {
         .all(|(key, value)| value.is_table() || value.is_array() || is_known(key))
 }
 
-/// Serves everybody if the file says nothing about authentication, because that is InfluxDB's default.
+/// Serves everybody unless the file asks for credentials, because that is InfluxDB's default.
 fn add_default_authentication(converted: &mut ConvertedConfig) {
     let auth = converted.settings.get("auth");
-    if auth.and_then(|keys| keys.get("enabled")).is_some() {
+    let enabled = auth.and_then(|keys| keys.get("enabled"));
+    if enabled.is_some_and(|value| *value != Value::Boolean(false)) {
         return;
     }
 
-    converted.added.push(
-        "auth-enabled of [http] is not set, so InfluxDB asks for no credentials; auth.enabled = false does the same"
-            .to_string(),
-    );
+    converted.added.push(format!(
+        "auth-enabled of [http] is not true, so the file asks for no credentials; auth.enabled = false does the same. \
+         But InfluxDB's variables override its file, so look at those of its service or container, as in \
+         /etc/default/influxdb. If {AUTH_VARIABLE} is true there, set auth.enabled = true. If \
+         INFLUXDB_HTTP_BIND_ADDRESS is set, put its address into server.bind_address"
+    ));
     set_key(&mut converted.settings, "auth.enabled", false);
 }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use client::output::{EXIT_PARTIAL, fail, print, warn};
-use config::convert::{ConvertedConfig, convert};
+use config::convert::{AUTH_VARIABLE, ConvertedConfig, convert};
 use file_formats::TextReader;
 
 pub fn run(file: &Path, out: Option<&Path>) -> ExitCode {
@@ -51,7 +51,8 @@ fn convert_file(
         let line = valid_prefix.iter().filter(|byte| **byte == b'\n').count() + 1;
         with_path(&format!("line {line} is not UTF-8; save the file as UTF-8"))
     })?;
-    let converted = convert(&text).map_err(|error| with_path(&error))?;
+    let auth_variable = std::env::var(AUTH_VARIABLE).ok();
+    let converted = convert(&text, auth_variable.as_deref()).map_err(|error| with_path(&error))?;
     let toml = converted.to_toml()?;
     match out {
         Some(out) => fs::write(out, toml).map_err(|error| format!("{}: {error}", out.display()))?,

@@ -1,6 +1,10 @@
 use super::rules::ValueConversion::*;
 use super::*;
 
+fn convert(text: &str) -> Result<ConvertedConfig, String> {
+    super::convert(text, None)
+}
+
 const INFLUXDB_CONF: &str = r#"
         reporting-enabled = false
         [data]
