@@ -78,6 +78,32 @@ fn buckets_of_one_database_leave_each_other_alone() {
 }
 
 #[test]
+fn token_of_a_bucket_may_send_back_either_of_its_names_but_renames_nothing() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    operator.run("", "CREATE DATABASE d WITH DURATION 7d");
+    let id = text(&operator.get("buckets?name=d")["buckets"][0]["id"]);
+    let path = format!("buckets/{id}");
+    let (own, _) = operator.create_token(&[on_bucket("read", &id), on_bucket("write", &id)]);
+
+    for (listed, sent, days) in [("d/autogen", "d", 30), ("d", "d/autogen", 60)] {
+        operator.expect(200, "PATCH", &path, &json!({ "name": listed }));
+        let rules = json!([{ "everySeconds": days * 86_400 }]);
+
+        let bucket = own.expect(
+            200,
+            "PATCH",
+            &path,
+            &json!({ "name": sent, "retentionRules": rules }),
+        );
+
+        assert_eq!(bucket["retentionRules"][0]["everySeconds"], days * 86_400);
+        assert_eq!(bucket["name"], listed);
+    }
+    own.expect(401, "PATCH", &path, &json!({ "name": "other" }));
+}
+
+#[test]
 fn link_of_a_bucket_leads_its_readers_to_an_empty_list_of_labels() {
     let sandbox = secured();
     let (_node, operator) = set_up(&sandbox);

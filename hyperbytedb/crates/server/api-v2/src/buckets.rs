@@ -282,6 +282,9 @@ pub(crate) fn list_labels(
     })
 }
 
+/// How a refusal describes a change of the name.
+const RENAME: &str = "rename a bucket";
+
 /// The changes that a `PATCH` makes. All are checked before the first is made, but they are not atomic.
 struct UpdatePlan {
     pin: DatabasePin,
@@ -295,10 +298,18 @@ pub(crate) fn update(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let body = parse_body(request)?;
+    let mut body = parse_body(request)?;
     let now_ns = node.engine.now_ns();
     let plan = node.engine.with_schema(|schema| {
         let bucket = find_to_change(id, &request.identity, schema)?;
+        // Clients send back the name by which they have found the bucket. A default policy has two, and listing it under
+        // the other one changes the rules of its deletes, so only those who may rename it do that.
+        let may_rename =
+            require_right_to_remove(RENAME, &request.identity, &bucket, schema).is_ok();
+        body.name.take_if(|name| {
+            !may_rename && find_by_name(name, schema).is_some_and(|found| found.id() == id)
+        });
+
         if let Some(change) = removing_change(&bucket, &body)? {
             require_right_to_remove(change, &request.identity, &bucket, schema)?;
         }
@@ -327,7 +338,7 @@ fn removing_change(
         {
             Some("shorten the retention of a bucket")
         } else {
-            new_name(bucket, body).map(|_| "rename a bucket")
+            new_name(bucket, body).map(|_| RENAME)
         },
     )
 }
