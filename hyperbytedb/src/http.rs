@@ -33,7 +33,7 @@ pub use admin::precautions::Precautions;
 pub use clickhouse::{ClickHouseBackends, ClickHouseService, ClickHouseSwitch};
 pub use client_writes::ClientWrites;
 pub use common::client::ClientKind;
-pub use common::compress::{COMPRESSION_LEVEL, MIN_COMPRESSED_BYTES};
+pub use common::compress::{COMPRESSION_LEVEL, MIN_COMPRESSED_BYTES, allow_plain_response};
 pub use common::error::HttpError;
 pub use common::format::ResponseFormat;
 pub use common::request::{Admission, RequestParameters};

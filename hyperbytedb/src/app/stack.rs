@@ -26,7 +26,7 @@ use super::settings;
 use crate::http::{
     COMPRESSION_LEVEL, ClickHouseSwitch, Dispatcher, HandleErrorLayer, HttpError, HttpGate,
     HttpOriginGuard, LogRefusedWritesLayer, MIN_COMPRESSED_BYTES, ResponseFormat, VersionRule,
-    metric_label, request_class,
+    allow_plain_response, metric_label, request_class,
 };
 
 /// Builds the middleware stack, outermost layer first.
@@ -57,6 +57,7 @@ where
         .layer(InFlightLayer(in_flight))
         .layer(TraceLayer::new(metric_label))
         .layer(MetricsLayer::new(metric_label))
+        .map_request(allow_plain_response)
         // Compression sits above the remaining layers, so that they see and modify uncompressed responses.
         .layer(
             CompressionLayer::new()

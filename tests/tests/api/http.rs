@@ -298,6 +298,31 @@ fn response_is_gzipped_on_request() {
 }
 
 #[test]
+fn client_that_accepts_none_of_our_encodings_gets_its_status_and_a_plain_response() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db");
+    let lines: String = (0..1_000).map(|n| format!("m v={n} {n}\n")).collect();
+    let target = format!("/query?db=db&q={}", url_encode("SELECT v FROM m"));
+
+    for (accepted, is_plain) in [
+        ("br, *;q=0", true),
+        ("br, Identity ; q=0.0", true),
+        ("gzip;q=0, zstd;q=0, *;q=0", true),
+        ("gzip;q=0.5, *;q=0", false),
+    ] {
+        let headers = [("Accept-Encoding", accepted)];
+        let write = client.send("POST", "/write?db=db", &headers, &*lines);
+        assert_eq!(write.unwrap().status, 204, "{accepted}");
+
+        let read = client.send("GET", &target, &headers, ()).unwrap();
+        assert_eq!(read.status, 200, "{accepted}");
+        assert_eq!(read.body.starts_with(b"{"), is_plain, "{accepted}");
+    }
+}
+
+#[test]
 fn response_is_chunked_on_request() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();

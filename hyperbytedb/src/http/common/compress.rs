@@ -4,7 +4,8 @@
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
-use hyper::header::{ACCEPT_ENCODING, CONTENT_ENCODING, HeaderMap, HeaderValue, VARY};
+use hyper::Request;
+use hyper::header::{ACCEPT_ENCODING, CONTENT_ENCODING, Entry, HeaderMap, HeaderValue, VARY};
 use libdeflater::{CompressionLvl, Compressor};
 
 use super::response::{HttpResponse, ResponseBody};
@@ -48,6 +49,31 @@ fn gzip(plain: &Bytes) -> Option<Vec<u8>> {
     let length = compressor.gzip_compress(plain, &mut gzipped).ok()?;
     gzipped.truncate(length);
     Some(gzipped)
+}
+
+/// Removes from `Accept-Encoding` whatever could forbid an uncompressed response. The compression layer would otherwise
+/// turn the status into 406 after the request has had its effect.
+#[must_use]
+pub fn allow_plain_response<B>(mut request: Request<B>) -> Request<B> {
+    let has_weights = |value: &HeaderValue| value.as_bytes().contains(&b';');
+    let weighs_plain_response = |encoding: &str| {
+        let name = encoding.split_once(';').map(|(name, _)| name.trim());
+        name.is_some_and(|name| name == "*" || name.eq_ignore_ascii_case("identity"))
+    };
+
+    if let Entry::Occupied(values) = request.headers_mut().entry(ACCEPT_ENCODING) {
+        for value in values.into_iter().filter(|value| has_weights(value)) {
+            let encodings: Vec<&str> = value
+                .to_str()
+                .unwrap_or_default()
+                .split(',')
+                .filter(|encoding| !weighs_plain_response(encoding))
+                .collect();
+            *value = HeaderValue::try_from(encodings.join(","))
+                .unwrap_or(HeaderValue::from_static("identity"));
+        }
+    }
+    request
 }
 
 /// Returns true if the client can read gzip.
