@@ -15,7 +15,7 @@ that a request has:
 
 1. the URL parameters `u` and `p`
 2. `Authorization: Bearer` with `USER:PASSWORD`, or with a JSON web token that is signed with `auth.jwt_secret` and has
-   the claims `username` and `exp`
+   the claims `username` and `exp`. An `nbf` may be at most a minute ahead
 3. `Authorization: Token USER:PASSWORD`
 4. `Authorization: Basic`
 

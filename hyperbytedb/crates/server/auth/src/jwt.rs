@@ -1,34 +1,47 @@
 //! Authentication by JSON Web Tokens (RFC 7519), signed with a shared secret.
 
 use jsonwebtoken::errors::ErrorKind;
-use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode};
+use jsonwebtoken::{Algorithm, DecodingKey, Validation, decode, get_current_timestamp};
 use serde_json::Value;
 
 use super::AuthError;
 
+/// How far the issuer's clock may be ahead, in seconds. Issuers usually set `nbf` to their present time.
+const MAX_CLOCK_SKEW_SECONDS: f64 = 60.0;
+
 /// Verifies a token and returns its username.
 ///
 /// # Errors
-/// When the signature is wrong, the expiry is missing or past, or the username is missing. The messages are InfluxDB's.
+/// When the signature is wrong, the expiry is missing or past, `nbf` lies ahead, or the username is missing. The messages
+/// are InfluxDB's.
 pub fn verify_token(token: &str, secret: &str) -> Result<String, AuthError> {
     let token_error = |message: &str| AuthError::Token(message.to_string());
     let mut validation = Validation::new(Algorithm::HS256);
     validation.algorithms = vec![Algorithm::HS256, Algorithm::HS384, Algorithm::HS512];
     validation.required_spec_claims.clear();
     validation.validate_aud = false;
-    validation.leeway = 0;
+    // The library has one leeway for both times, which would prolong every token.
+    validation.validate_exp = false;
     let key = DecodingKey::from_secret(secret.as_bytes());
     let claims = decode::<Value>(token, &key, &validation)
         .map_err(|error| match error.kind() {
             ErrorKind::InvalidSignature => token_error("signature is invalid"),
-            ErrorKind::ExpiredSignature => token_error("Token is expired"),
-            ErrorKind::ImmatureSignature => token_error("Token is not valid yet"),
             _ => token_error("token is malformed"),
         })?
         .claims;
-    if !claims["exp"].is_number() {
+
+    let now = get_current_timestamp() as f64;
+    let Some(expiry) = claims["exp"].as_f64() else {
         return Err(token_error("token expiration required"));
+    };
+    if expiry < now {
+        return Err(token_error("Token is expired"));
     }
+    let start = claims["nbf"].as_f64();
+    if start.is_some_and(|start| start > now + MAX_CLOCK_SKEW_SECONDS) {
+        return Err(token_error("Token is not valid yet"));
+    }
+
     match &claims["username"] {
         Value::String(name) if name.is_empty() => Err(token_error("token must contain a username")),
         Value::String(name) => Ok(name.clone()),
@@ -63,6 +76,21 @@ mod tests {
         assert!(error_for(no_username, "sekrit").contains("must be a string"));
         let empty = json!({"username": "", "exp": future});
         assert!(error_for(empty, "sekrit").contains("must contain a username"));
+    }
+
+    #[test]
+    fn issuers_clock_may_be_a_minute_ahead_but_no_token_outlives_its_expiry() {
+        let now = get_current_timestamp().cast_signed();
+        for (start, expiry, expected) in [
+            (now + 50, now + 7200, Ok("me")),
+            (now + 3600, now + 7200, Err("Token is not valid yet")),
+            (now - 3600, now - 2, Err("Token is expired")),
+            (now - 3600, -1, Err("Token is expired")),
+        ] {
+            let claims = json!({"username": "me", "nbf": start, "exp": expiry});
+            let outcome = sign_and_verify(&claims, "sekrit");
+            assert_eq!(outcome.as_deref().map_err(String::as_str), expected);
+        }
     }
 
     #[test]
