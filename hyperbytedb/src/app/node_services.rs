@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use auth::Authenticator;
 use change_log::Actor;
-use config::Config;
+use config::{AuthBasis, Config};
 use daemon::worker::Workers;
 use http_server::layers::AuthorizeLayer;
 use iceberg_node::{ExportStatus, ExportWorker, IcebergCatalog};
@@ -95,11 +95,11 @@ impl NodeServices {
     /// Opens the storage engine.
     pub fn open(config: &Config, environment: Environment) -> Result<Self, AppError> {
         let engine = Arc::new(Engine::open_with(engine_config(config), environment)?);
-        // A full disk must not prevent the start, because dropping data is the remedy.
-        if config.auth.enabled
-            && let Err(error) = engine.mark_secured()
-        {
-            tracing::warn!(%error, "cannot record that this node requires credentials; keep auth.enabled = true");
+        if config.auth_basis == AuthBasis::AdminVariables {
+            // If this start is interrupted, the node is no longer new at the next one.
+            engine.mark_secured()?;
+        } else if config.auth.enabled {
+            engine.secure_once_admin_exists();
         }
 
         let cluster = config.cluster.enabled.then(|| {

@@ -102,7 +102,10 @@ fn node_that_has_taken_over_stays_as_open_as_influxdb_unless_it_has_required_cre
 
     sandbox.set("server", "bind_address", "\"127.0.0.1\"");
     sandbox.set("auth", "enabled", "true");
-    sandbox.start().stop();
+    let node = sandbox.start();
+    node.client()
+        .run("CREATE USER root WITH PASSWORD 'pw' WITH ALL PRIVILEGES");
+    node.stop();
 
     sandbox.unset("auth", "enabled");
     expose(&mut sandbox, &[]);

@@ -84,6 +84,50 @@ fn node_stays_closed_without_its_setting_and_is_open_only_while_its_owner_says_f
 }
 
 #[test]
+fn node_remembers_the_setting_only_from_the_moment_at_which_it_has_an_admin() {
+    let mut sandbox = Sandbox::new();
+    for (statement, expected) in [("SHOW USERS", 200), (CREATE_ROOT, 401)] {
+        sandbox.set("auth", "enabled", "true");
+        let node = sandbox.start();
+        send_query(node.client(), statement, &[]);
+        node.kill();
+
+        sandbox.unset("auth", "enabled");
+        assert_eq!(status_after_a_start(&sandbox), expected, "{statement}");
+    }
+}
+
+#[test]
+fn member_with_the_setting_closes_the_others_only_once_there_is_an_admin() {
+    let mut cluster = Cluster::new(2).with_elections();
+    cluster.set("cluster", "secret", "\"what-both-share\"");
+    cluster.nodes[0].sandbox.set("auth", "enabled", "true");
+    cluster.nodes.iter_mut().for_each(|node| node.start());
+    for node in &cluster.nodes {
+        node.wait_for_state("member");
+    }
+
+    // A replicator reports what it knows of its peers together with their acknowledgements, one report after another.
+    cluster.create_database_via(1, "d");
+    for line in ["m v=1 1", "m v=2 2"] {
+        wait::until_true("both members have the point", || {
+            let reply = cluster
+                .client(1)
+                .send("POST", "/write?db=d&consistency=all", &[], line);
+            let status = reply.unwrap().status;
+            assert_ne!(status, 403);
+            status == 204
+        });
+    }
+    assert_eq!(anonymous_status(cluster.client(1)), 200);
+
+    cluster.change_schema(1, "", CREATE_ROOT);
+    wait::until_true("the second member closes", || {
+        anonymous_status(cluster.client(1)) == 401
+    });
+}
+
+#[test]
 fn backup_closes_a_new_node_and_an_older_backup_does_not_open_the_secured_one() {
     let sandbox = secured_sandbox();
 

@@ -370,6 +370,10 @@ pub fn spawn_in_cluster(
 /// Tells the other members that this one requires credentials, so that none of them stays open for lack of the setting.
 /// The cluster refuses that until all members are up and upgraded. Meanwhile, heartbeats tell the upgraded ones.
 pub async fn secure_cluster(cluster: Arc<Cluster>) {
+    // A node is secured only once it has an admin.
+    while !cluster.engine.is_secured() {
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
     wait_until_current(&cluster).await;
 
     while !cluster.engine.last_applied().is_secured {

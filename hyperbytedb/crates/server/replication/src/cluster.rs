@@ -68,7 +68,7 @@ pub struct Cluster {
     pub config: config::Cluster,
     /// The node serves other machines without credentials; see [`proto::peer_auth::PeerAuth::is_open`].
     pub is_open: bool,
-    /// The node has started with authentication.
+    /// The node has started with authentication. It tells the other members so once it is secured.
     pub requires_credentials: bool,
     pub replicator: ReplicatorClient<InterceptedService<Channel, SecretHeader>>,
     pub progress: watch::Sender<ReplicatorProgress>,

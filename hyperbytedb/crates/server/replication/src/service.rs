@@ -115,7 +115,7 @@ impl DatabaseService {
             )?),
             has_own_schema: applied.cluster_id.is_none() && oldest_creation.is_some(),
             is_open: self.cluster.is_open,
-            requires_credentials: self.cluster.requires_credentials,
+            requires_credentials: self.cluster.requires_credentials && engine.is_secured(),
             schema_index: applied.schema_index,
             last_runs: last_runs::collect(&self.cluster),
             syncing: engine.is_syncing(),

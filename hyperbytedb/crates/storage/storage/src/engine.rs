@@ -338,6 +338,13 @@ impl Engine {
         self.state.secured.set()
     }
 
+    /// Like [`Engine::mark_secured`], but not before the node has an admin. Until then nobody can log in, so an owner who
+    /// turns authentication off again must get an open node back.
+    pub fn secure_once_admin_exists(&self) {
+        self.state.secured.set_pending(true);
+        crate::ddl::apply::secure_if_due(&self.state);
+    }
+
     /// Waits up to `DELETE_CLEANUP_TIMEOUT` until the series index reflects all earlier deletes.
     pub fn await_deletes(&self) {
         self.state.deletes.wait(DELETE_CLEANUP_TIMEOUT);

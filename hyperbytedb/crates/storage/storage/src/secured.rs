@@ -10,6 +10,8 @@ use crate::error::{Result, StorageError};
 pub(crate) struct Secured {
     directories: [PathBuf; 2],
     is_set: AtomicBool,
+    /// The node runs with authentication, but has yet to write the markers.
+    is_pending: AtomicBool,
 }
 
 impl Secured {
@@ -27,11 +29,20 @@ impl Secured {
         Ok(Self {
             directories,
             is_set: AtomicBool::new(is_set),
+            is_pending: AtomicBool::new(false),
         })
     }
 
     pub fn is_set(&self) -> bool {
         self.is_set.load(Ordering::Acquire)
+    }
+
+    pub fn is_pending(&self) -> bool {
+        self.is_pending.load(Ordering::Acquire)
+    }
+
+    pub fn set_pending(&self, is_pending: bool) {
+        self.is_pending.store(is_pending, Ordering::Release);
     }
 
     /// # Errors

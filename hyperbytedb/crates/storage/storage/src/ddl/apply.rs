@@ -46,7 +46,25 @@ pub(crate) fn perform(
         ..*context
     };
     dispatch(state, context, change)?;
+    secure_if_due(state);
     migration::record_change_without_effect(state, context)
+}
+
+/// Secures a node that runs with authentication, if it has an admin or was secured before. A failure is only logged,
+/// because a full disk must not prevent the start that lets the owner drop data.
+pub(crate) fn secure_if_due(state: &EngineState) {
+    let secured = &state.secured;
+    let is_due = secured.is_pending() && (secured.is_set() || state.schema.read().has_admin());
+    if !is_due {
+        return;
+    }
+
+    match secured.set() {
+        Ok(()) => secured.set_pending(false),
+        Err(error) => {
+            tracing::warn!(%error, "cannot record that this node requires credentials; keep auth.enabled = true");
+        }
+    }
 }
 
 fn create_database(

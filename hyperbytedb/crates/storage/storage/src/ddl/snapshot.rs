@@ -81,6 +81,7 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
         state.expiry_holds.begin_all(snapshot.databases.iter());
         plan.publish(state, snapshot)
     };
+    super::apply::secure_if_due(state);
     state.retention.signal.notify();
     let claimed = claim_recreated_values(state);
     state.applied.notify_waiters();
