@@ -65,6 +65,7 @@ fn with_admission<B>(request: Request<B>) -> Request<B> {
         identity: Identity::Server,
         client: hyperbytedb::http::ClientKind::V1,
         parameters: RequestParameters::from_request(&head),
+        is_proxied: false,
     };
     head.extensions.insert(admission);
     Request::from_parts(head, body)

@@ -4,6 +4,7 @@
 //! - `route_table` describes every route.
 //! - `v1`, `v2`, `v3`, `flux`, `promql`, `sql`, `iceberg_catalog`, `admin`, `console` and `replicate` contain the handlers.
 //! - `client_writes` enters the writes into the list of clients.
+//! - `proxied` decides what the clients of a proxy may do on an open node.
 //! - `dispatch` calls the handlers.
 //! - `layers` is the middleware that runs before `dispatch`.
 //! - `clickhouse` serves ClickHouse's HTTP interface through the same middleware.
@@ -18,6 +19,7 @@ mod flux;
 mod iceberg_catalog;
 mod layers;
 mod promql;
+mod proxied;
 mod refused_changes;
 mod replicate;
 pub mod route_table;
@@ -48,5 +50,6 @@ pub use layers::peer_filter::{client_refusal, serve_only_peers};
 pub use layers::refused_writes::{LogRefusedWrites, LogRefusedWritesLayer};
 pub use layers::response_headers::ResponseHeaders;
 pub use layers::start_gate::{GateOpener, StartAnswers, StartGate};
+pub use proxied::ProxyGuard;
 pub use route_table::{metric_label, request_class};
 pub use service::HttpService;

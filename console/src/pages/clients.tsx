@@ -114,6 +114,7 @@ export function Clients(): JSX.Element {
   return (
     <Page title="Clients">
       {loaded.value && <Coverage report={loaded.value} />}
+      {loaded.value?.warning && <p class="verdict doubtful">Warning: {loaded.value.warning}.</p>}
       <List
         label="Clients"
         loaded={{ ...loaded, value: loaded.value?.clients }}

@@ -42,6 +42,8 @@ export interface ClientReport {
   tokens_since?: string
   /** The ids of the tokens whose user lacks some of their rights. */
   held_back_tokens?: string[]
+  /** What concerns all clients behind a proxy. */
+  warning?: string | null
 }
 
 export const loadClients = (signal?: AbortSignal): Promise<ClientReport> => json('api/v1/clients', { signal })

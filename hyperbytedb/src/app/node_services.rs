@@ -31,8 +31,8 @@ use tower::Layer;
 
 use super::{AppError, settings};
 use crate::http::{
-    ActiveBackups, ClientWrites, CompactionQueue, Dispatcher, HttpGate, Precautions, RouteBackends,
-    VersionRule,
+    ActiveBackups, ClientWrites, CompactionQueue, Dispatcher, HttpGate, Precautions, ProxyGuard,
+    RouteBackends, VersionRule,
 };
 
 /// The components shared by the services of a node.
@@ -83,6 +83,7 @@ fn build_authenticator(config: &Config, components: &SharedComponents) -> Authen
 pub struct NodeServices {
     pub(super) components: SharedComponents,
     pub(super) authenticator: Arc<Authenticator>,
+    proxy_guard: Arc<ProxyGuard>,
     pub(super) write: WriteService,
     pub(super) query: QueryService,
     pub(super) reads: ReadService,
@@ -131,9 +132,11 @@ impl NodeServices {
         let query = build_query_service(config, &components, write.clone());
         // The storage engine has locked `meta_dir`, so no other node uses the pool's directory inside it.
         let engines = settings::sql(config).map(EnginePool::new).map(Arc::new);
+        let authenticator = Arc::new(build_authenticator(config, &components));
 
         Ok(Self {
-            authenticator: Arc::new(build_authenticator(config, &components)),
+            proxy_guard: Arc::new(ProxyGuard::new(config, authenticator.clone())),
+            authenticator,
             reads: ReadService::new(query.clone(), engines.clone()),
             streams: StreamService {
                 engine: components.engine.clone(),
@@ -180,6 +183,7 @@ impl NodeServices {
     pub fn gate(&self, config: &Config) -> HttpGate {
         HttpGate {
             authenticator: self.authenticator.clone(),
+            proxy_guard: self.proxy_guard.clone(),
             engine: self.components.engine.clone(),
             cluster: self.components.cluster.clone(),
             peer_auth: settings::peer_auth(config),
@@ -251,6 +255,7 @@ impl NodeServices {
                 ),
             },
             authenticator: self.authenticator.clone(),
+            proxy_guard: self.proxy_guard.clone(),
             engine: components.engine.clone(),
             cluster: components.cluster.clone(),
             statistics: components.statistics.clone(),

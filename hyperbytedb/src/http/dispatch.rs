@@ -11,7 +11,7 @@ use api_v2::Management;
 use auth::Authenticator;
 use bytes::Bytes;
 use daemon::worker::PanickedWorkers;
-use http_server::layers::{Authorize, UnknownPage};
+use http_server::layers::Authorize;
 use hyper::header::ORIGIN;
 use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
@@ -45,6 +45,7 @@ use super::common::response::{HttpResponse, json, no_content};
 use super::common::retry::RetryAfterMiss;
 use super::common::version::VersionRule;
 use super::promql;
+use super::proxied::ProxyGuard;
 use super::refused_changes::FailedRequest;
 use super::route_table::{self, Route, RouteAction};
 use super::v1::{ping, policies_as_buckets, query, remote_read, remote_write, write};
@@ -63,6 +64,7 @@ pub struct RouteBackends {
     pub query: QueryService,
     pub management: Management,
     pub authenticator: Arc<Authenticator>,
+    pub proxy_guard: Arc<ProxyGuard>,
     pub engine: Arc<Engine>,
     /// `None` for a standalone node.
     pub cluster: Option<Arc<Cluster>>,
@@ -224,16 +226,13 @@ impl RouteBackends {
             panicked_workers: &self.panicked_workers,
             mirror: &self.mirror,
             authenticator: &self.authenticator,
+            proxy_warning: self.proxy_guard.warning(),
             request,
             version: self.versions.choose(&request.parameters, &request.headers),
         }
     }
 
-    async fn route(
-        &self,
-        request: &mut HttpRequest,
-        unknown_page: Option<UnknownPage>,
-    ) -> Result<HttpResponse, HttpError> {
+    async fn route(&self, request: &mut HttpRequest) -> Result<HttpResponse, HttpError> {
         let route = route_table::require(request.uri.path())?;
         // Privileges may have changed while the body was arriving.
         request.refresh_identity(&self.engine);
@@ -243,7 +242,7 @@ impl RouteBackends {
         let mut response = if request.method == Method::OPTIONS {
             ping::options()
         } else {
-            let response = self.dispatch_with_retry(route, request, unknown_page).await;
+            let response = self.dispatch_with_retry(route, request).await;
             response.unwrap_or_else(|error| {
                 let failed = FailedRequest {
                     method: &request.method,
@@ -275,7 +274,6 @@ impl RouteBackends {
         &self,
         route: &Route,
         request: &mut HttpRequest,
-        unknown_page: Option<UnknownPage>,
     ) -> Result<HttpResponse, HttpError> {
         let cluster = if is_repeatable(route.action) {
             self.cluster.as_deref()
@@ -283,13 +281,13 @@ impl RouteBackends {
             None
         };
         let retry = RetryAfterMiss::prepare(cluster, request);
-        let (error, retry) = match (self.dispatch(route, request, unknown_page).await, retry) {
+        let (error, retry) = match (self.dispatch(route, request).await, retry) {
             (Err(error), Some(retry)) => (error, retry),
             (outcome, _) => return outcome,
         };
         let request = Box::pin(retry.request_after(&error)).await?;
         let mut request = request.ok_or(error)?;
-        Box::pin(self.dispatch(route, &mut request, unknown_page)).await
+        Box::pin(self.dispatch(route, &mut request)).await
     }
 
     /// Serves a management route of InfluxDB 2.x. Those for buckets also have the answers of 1.x.
@@ -331,28 +329,19 @@ impl RouteBackends {
         correct::handle(&self.write, &self.engine, self.cluster.as_ref(), request).await
     }
 
-    async fn query_influxql(
-        &self,
-        request: &mut HttpRequest,
-        unknown_page: Option<UnknownPage>,
-    ) -> Result<HttpResponse, HttpError> {
+    async fn query_influxql(&self, request: &mut HttpRequest) -> Result<HttpResponse, HttpError> {
         query::handle(
             &self.reads,
             &self.engine,
             request,
-            unknown_page,
             &self.statements,
             self.max_row_limit,
         )
         .await
     }
 
-    async fn query_flux(
-        &self,
-        request: &mut HttpRequest,
-        unknown_page: Option<UnknownPage>,
-    ) -> Result<HttpResponse, HttpError> {
-        flux::handle(&self.reads, request, unknown_page, &self.statements).await
+    async fn query_flux(&self, request: &mut HttpRequest) -> Result<HttpResponse, HttpError> {
+        flux::handle(&self.reads, request, &self.statements).await
     }
 
     fn list_clients(&self) -> HttpResponse {
@@ -362,6 +351,7 @@ impl RouteBackends {
             &self.authenticator,
             &self.engine,
             is_cluster,
+            self.proxy_guard.warning(),
         )
     }
 
@@ -380,7 +370,6 @@ impl RouteBackends {
         &self,
         route: &Route,
         request: &mut HttpRequest,
-        unknown_page: Option<UnknownPage>,
     ) -> Result<HttpResponse, HttpError> {
         let engine = &self.engine;
         let parameters = &request.parameters;
@@ -392,7 +381,7 @@ impl RouteBackends {
         }
 
         match route.action {
-            RouteAction::Query => Box::pin(self.query_influxql(request, unknown_page)).await,
+            RouteAction::Query => Box::pin(self.query_influxql(request)).await,
             RouteAction::Sql => Box::pin(sql::handle(&self.reads, request)).await,
             RouteAction::Write if route_table::has_wal_entries(&request.headers) => {
                 Box::pin(replicate::handle(cluster, request)).await
@@ -402,7 +391,7 @@ impl RouteBackends {
             RouteAction::WriteV3 => {
                 Box::pin(v3::write(self.write.clone(), queries, request, engine)).await
             }
-            RouteAction::QueryV2 => Box::pin(self.query_flux(request, unknown_page)).await,
+            RouteAction::QueryV2 => Box::pin(self.query_flux(request)).await,
             RouteAction::DeleteV2 => Box::pin(delete::handle(queries, request, engine)).await,
             RouteAction::BucketsV2
             | RouteAction::BucketV2
@@ -486,13 +475,12 @@ impl Service<Request<Bytes>> for Dispatcher {
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
         let backends = self.0.clone();
-        let unknown_page = request.extensions().get::<UnknownPage>().copied();
         let mut request = HttpRequest::new(request, backends.max_decompressed_body_bytes);
         Box::pin(async move {
             let statistics = &backends.statistics;
             count_request(request.uri.path(), &request.method, statistics);
             statistics.requests_active.add(1);
-            let response = backends.route(&mut request, unknown_page).await;
+            let response = backends.route(&mut request).await;
             let response =
                 response.unwrap_or_else(|error| error.to_response(ResponseFormat::default()));
             statistics.requests_active.decrement();

@@ -5,7 +5,6 @@ use std::time::Instant;
 
 use api_v2::json::{self, BoundedValue};
 use flux::Dialect;
-use http_server::layers::{OriginError, UnknownPage};
 use hyper::StatusCode;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -69,7 +68,6 @@ impl DialectBody {
 pub async fn handle(
     service: &ReadService,
     request: &mut HttpRequest,
-    unknown_page: Option<UnknownPage>,
     recorder: &StatementRecorder,
 ) -> Result<HttpResponse, HttpError> {
     let is_script = has_media_type(&request.headers, "application/vnd.flux");
@@ -84,8 +82,8 @@ pub async fn handle(
     if parameters.flag("read_only")? && script.may_write() {
         return Err(HttpError::ReadOnlyScript);
     }
-    if unknown_page.is_some() && script.may_write() {
-        return Err(OriginError::for_change(&request.headers).into());
+    if script.may_write() {
+        request.check_may_change()?;
     }
     let cost = query_cost::is_requested(&request.headers).then(Arc::default);
     let request = FluxRequest {

@@ -98,6 +98,15 @@ impl RouteAction {
             Self::Write | Self::WriteV2 | Self::WriteV3 | Self::PrometheusWrite | Self::Import
         )
     }
+
+    /// Returns true if the route runs queries. It changes nothing without asking `HttpRequest::check_may_change`.
+    #[must_use]
+    pub fn is_query(self) -> bool {
+        matches!(
+            self,
+            Self::Query | Self::QueryV2 | Self::Sql | Self::PrometheusRead | Self::Promql(_)
+        )
+    }
 }
 
 /// A route below `/prometheus/` that only reads.

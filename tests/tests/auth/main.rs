@@ -13,6 +13,7 @@ mod health;
 mod late_requests;
 mod open_nodes;
 mod private_files;
+mod proxied;
 mod remembered;
 mod replaced_credentials;
 mod secured_cluster;

@@ -11,12 +11,15 @@ const SETUP_SCRIPT: &str = "
         -addext subjectAltName=DNS:influx.example.com 2>/dev/null
     hyperbytedb query 'CREATE DATABASE d'
     seq 200000 | sed 's/.*/cpu,host=a v=& &/' >lines";
-/// The requests of a client.
+/// The requests of a client on the node's machine, and of one elsewhere that claims to be Grafana.
 const REQUESTS: &str = "
     curl='curl --silent --fail --cacert cert.pem --connect-to influx.example.com:443:127.0.0.1:443'
     $curl --retry 50 --retry-delay 0 --retry-all-errors https://influx.example.com/ping
     $curl 'https://influx.example.com/write?db=d' --data-binary @lines
-    $curl 'https://influx.example.com/query?db=d' --data-urlencode 'q=SELECT count(v) FROM cpu'";
+    $curl 'https://influx.example.com/query?db=d' --data-urlencode 'q=SELECT count(v) FROM cpu'
+    ip address add 192.0.2.7/32 dev lo
+    curl --silent --cacert cert.pem --connect-to influx.example.com:443:192.0.2.7:443 --user-agent Grafana/12.0.0 \
+        'https://influx.example.com/query?q=SHOW+DATABASES'";
 
 /// Starts a proxy with the configuration from the page, and sends requests to the node through it.
 fn check_proxy(name: &str, adapt_config: impl Fn(&str) -> String, start_command: &str) {
@@ -27,6 +30,7 @@ fn check_proxy(name: &str, adapt_config: impl Fn(&str) -> String, start_command:
     fs::write(shell.path().join("proxy.conf"), adapt_config(&block.text)).unwrap();
     let output = shell.run_with_node(&format!("{SETUP_SCRIPT}\n{start_command}\n{REQUESTS}"));
     assert!(output.contains(",200000]"), "{output}");
+    assert!(output.contains("a proxy has forwarded"), "{output}");
 }
 
 #[test]

@@ -24,6 +24,7 @@ pub fn list(
     authenticator: &Authenticator,
     engine: &Engine,
     is_cluster: bool,
+    warning: Option<String>,
 ) -> HttpResponse {
     let listing = writes.list();
     let now_ns = engine.now_ns();
@@ -71,6 +72,7 @@ pub fn list(
         tokens,
         tokens_since: Some(format_time(uses.since_ns)),
         held_back_tokens,
+        warning,
     };
     json(StatusCode::OK, &json!(report))
 }

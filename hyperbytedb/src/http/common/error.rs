@@ -99,6 +99,11 @@ pub enum HttpError {
     /// A foreign web page may have sent the request.
     #[error("{0}")]
     Origin(#[from] OriginError),
+    #[error(
+        "a proxy has forwarded this request from another machine, but auth.enabled is not set, so the node serves only \
+         its own machine. {PROXY_ADVICE}"
+    )]
+    Proxied,
     /// The console recognises the beginning of this message.
     #[error(
         "read-only request: statement {number} ({kind}) would make a change, so nothing was executed"
@@ -153,6 +158,11 @@ pub enum HttpError {
     #[error("{0}")]
     Repair(#[from] RepairError),
 }
+
+/// What the owner of an open node behind a proxy can do.
+pub const PROXY_ADVICE: &str = "To require credentials of all clients, create an administrator on the node's machine, and \
+    set `enabled = true` in the section [auth]. If the proxy has a login of its own, set `enabled = false` there, which \
+    lets all its clients read, change and drop all data. Then restart the node";
 
 /// The refusal of a node that has not loaded its data yet, with what the node is doing.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -209,6 +219,7 @@ impl HttpError {
             HttpError::Bucket(_) | HttpError::DeleteTarget(_) => StatusCode::NOT_FOUND,
             HttpError::Auth(AuthError::AdminRequired { .. } | AuthError::FirstAdminMustBeLocal)
             | HttpError::Origin(_)
+            | HttpError::Proxied
             | HttpError::ReadOnly { .. }
             | HttpError::ReadOnlyScript
             | HttpError::Forbidden(_)

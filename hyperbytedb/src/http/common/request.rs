@@ -6,7 +6,8 @@ use auth::Identity;
 use bytes::Bytes;
 use change_log::{Actor, ClientActor};
 use http_server::layers::{
-    BodyMemory, ClientAddress, DecodedMemory, Replicated, RequestId, query_string,
+    BodyMemory, ClientAddress, DecodedMemory, OriginError, Replicated, RequestId, UnknownPage,
+    query_string,
 };
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue};
 use hyper::http::request::Parts;
@@ -38,6 +39,8 @@ pub struct Admission {
     pub identity: Identity,
     pub client: ClientKind,
     pub parameters: RequestParameters,
+    /// True if a proxy has forwarded it from another machine, although the node is open only to its own.
+    pub is_proxied: bool,
 }
 
 /// A request together with the identity of its sender.
@@ -58,6 +61,9 @@ pub struct HttpRequest {
     pub address: Option<IpAddr>,
     /// What has become of the request's points. The handler of a write fills it in.
     pub receipt: Receipt,
+    /// See [`Admission::is_proxied`].
+    pub is_proxied: bool,
+    unknown_page: Option<UnknownPage>,
     body: Bytes,
     max_decompressed_bytes: usize,
     /// The memory budget shared by all request bodies.
@@ -73,6 +79,7 @@ impl HttpRequest {
             identity: Identity::default(),
             client: ClientKind::V1,
             parameters: RequestParameters::from_request(&head),
+            is_proxied: false,
         });
         Self {
             parameters: admission.parameters,
@@ -85,6 +92,8 @@ impl HttpRequest {
                 .get::<ClientAddress>()
                 .map(|address| address.0),
             receipt: Receipt::default(),
+            is_proxied: admission.is_proxied,
+            unknown_page: head.extensions.get().copied(),
             method: head.method,
             uri: head.uri,
             headers: head.headers,
@@ -97,6 +106,18 @@ impl HttpRequest {
     /// The sender, for the log of changes.
     pub fn actor(&self) -> Actor {
         client_actor(&self.identity, self.address, &self.headers)
+    }
+
+    /// # Errors
+    /// When the layers have admitted a query only on condition that it changes nothing.
+    pub fn check_may_change(&self) -> Result<(), HttpError> {
+        if self.unknown_page.is_some() {
+            Err(OriginError::for_change(&self.headers).into())
+        } else if self.is_proxied {
+            Err(HttpError::Proxied)
+        } else {
+            Ok(())
+        }
     }
 
     /// Gives the sender the privileges that it has now.

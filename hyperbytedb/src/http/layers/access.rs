@@ -32,6 +32,7 @@ use crate::http::common::format::ResponseFormat;
 use crate::http::common::request::{Admission, RequestParameters, client_actor};
 use crate::http::common::response::ResponseBody;
 use crate::http::dispatch::{check_head, count_request, count_response};
+use crate::http::proxied::ProxyGuard;
 use crate::http::refused_changes::FailedRequest;
 use crate::http::route_table::{self, RouteAccess, RouteAction};
 use crate::http::v1::write::{IMPORT_HEADER, WRITE_REFUSAL};
@@ -43,6 +44,7 @@ use crate::http::v1::write::{IMPORT_HEADER, WRITE_REFUSAL};
 #[derive(Clone)]
 pub struct HttpGate {
     pub authenticator: Arc<Authenticator>,
+    pub proxy_guard: Arc<ProxyGuard>,
     pub engine: Arc<Engine>,
     /// `None` for a standalone node.
     pub cluster: Option<Arc<Cluster>>,
@@ -93,17 +95,33 @@ fn may_need_newer_schema(
 impl HttpGate {
     /// Identifies the client of a request, or returns the response that rejects it.
     async fn identify_client(&self, request: &Parts) -> Result<Admission, Response<ResponseBody>> {
-        let identity = self.identify(request).await.map_err(|error| {
+        let refuse = |error: HttpError| {
             self.statistics.requests.add(1);
             self.statistics.authentication_failures.add(1);
             reject(request, &error, false)
-        })?;
+        };
 
+        // This comes first, because authentication may turn on while an open node's request is being identified.
+        let is_proxied =
+            self.proxy_guard.applies_to(&request.headers) && !self.is_proven_peer(request);
+        if is_proxied {
+            let access = required_access(request.uri.path(), &request.method, self.public_routes);
+            self.proxy_guard.check(request, access).map_err(refuse)?;
+        }
+
+        let identity = self.identify(request).await.map_err(refuse)?;
         Ok(Admission {
             client: ClientKind::identified(request, &identity, &self.authenticator, &self.engine),
             identity,
             parameters: RequestParameters::from_request(request),
+            is_proxied,
         })
+    }
+
+    /// Returns true if the sender has the cluster's secret or a certificate, and not merely the address of a node.
+    fn is_proven_peer(&self, request: &Parts) -> bool {
+        let credentials = peer_credentials(&request.headers, &request.extensions);
+        self.cluster.is_some() && self.peer_auth.admit(credentials) == Ok(PeerTrust::Authenticated)
     }
 
     async fn identify(&self, request: &Parts) -> Result<Identity, HttpError> {
@@ -119,10 +137,7 @@ impl HttpGate {
             check_replication_header(&self.peer_auth, &request.headers, &request.extensions)?;
         let is_peer_request = match path {
             "/write" => peer.is_some(),
-            "/cluster/nodes" => {
-                let credentials = peer_credentials(&request.headers, &request.extensions);
-                self.peer_auth.admit(credentials) == Ok(PeerTrust::Authenticated)
-            }
+            "/cluster/nodes" => self.is_proven_peer(request),
             _ => false,
         };
         if is_peer_request && self.cluster.is_some() {

@@ -50,17 +50,7 @@ impl OriginGuard<ResponseBody> for HttpOriginGuard {
 
     fn can_be_read_only<In>(&self, request: &Request<In>) -> bool {
         let action = route_table::find(request.uri().path()).map(|route| route.action);
-        request.method().is_safe()
-            || matches!(
-                action,
-                Some(
-                    RouteAction::Query
-                        | RouteAction::QueryV2
-                        | RouteAction::Sql
-                        | RouteAction::PrometheusRead
-                        | RouteAction::Promql(_)
-                )
-            )
+        request.method().is_safe() || action.is_some_and(RouteAction::is_query)
     }
 
     /// The response has no CORS headers, so the page cannot even learn which server this is.

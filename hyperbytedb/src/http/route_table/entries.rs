@@ -510,7 +510,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `problem` | It is null, or has `time`, `is_recent` (within ten minutes), `kind`, `cause`, `advice` and `command`. |\n\
         | `earlier_problems` | The last problem of each other sort, newest first. |\n\
         | `tokens` | The `id` and the `last_use` of each token that has been used on this node since `tokens_since`. |\n\
-        | `held_back_tokens` | The ids of the tokens whose user lacks some of their rights. |",
+        | `held_back_tokens` | The ids of the tokens whose user lacks some of their rights. |\n\
+        | `warning` | It is null, or says that other machines use an open node [through a proxy](security.md#behind-a-proxy). |",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/clients""#,
         ..Route::for_admins(
             api_types::clients::CLIENTS_PATH,

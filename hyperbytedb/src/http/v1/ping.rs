@@ -82,6 +82,8 @@ pub struct HealthProbe<'a> {
     pub panicked_workers: &'a PanickedWorkers,
     pub mirror: &'a MirrorStatus,
     pub authenticator: &'a Arc<Authenticator>,
+    /// Set if other machines use this open node through a proxy.
+    pub proxy_warning: Option<String>,
     pub request: &'a HttpRequest,
     /// The version of InfluxDB to report.
     pub version: &'static str,
@@ -122,7 +124,7 @@ impl HealthProbe<'_> {
     /// cluster nor waits long.
     async fn is_from_admin(&self) -> bool {
         if !self.authenticator.is_enabled() {
-            return true;
+            return !self.request.is_proxied;
         }
 
         let (mut head, ()) = Request::new(()).into_parts();
@@ -226,6 +228,7 @@ fn warnings(probe: &HealthProbe<'_>) -> Vec<Finding> {
         };
         warnings.push(Finding::plain(warning.to_string()));
     }
+    warnings.extend(probe.proxy_warning.clone().map(Finding::plain));
     if let Some(warning) = probe.cluster.and_then(Cluster::unconfirmed_warning) {
         warnings.push(Finding::plain(warning));
     }

@@ -6,7 +6,6 @@ use std::time::Instant;
 use bytes::Bytes;
 use client::failure::CODE_HEADER;
 use http_common::CONSOLE_HEADER;
-use http_server::layers::{OriginError, UnknownPage};
 use hyper::header::HeaderValue;
 use hyper::{HeaderMap, Method, StatusCode};
 use influxql::{Params, parse_query_with_params};
@@ -66,7 +65,6 @@ pub async fn handle(
     service: &ReadService,
     engine: &Arc<Engine>,
     request: &mut HttpRequest,
-    unknown_page: Option<UnknownPage>,
     recorder: &StatementRecorder,
     max_row_limit: usize,
 ) -> Result<HttpResponse, HttpError> {
@@ -100,8 +98,9 @@ pub async fn handle(
     {
         return Err(rejection);
     }
-    if unknown_page.is_some() && read_only::rejection(&query).is_some() {
-        return Err(OriginError::for_change(&request.headers).into());
+    let has_change = query.statements.iter().any(read_only::is_change);
+    if has_change {
+        request.check_may_change()?;
     }
 
     let chunked = parameters.get("chunked") == Some("true");
@@ -127,7 +126,6 @@ pub async fn handle(
     let is_limited =
         max_row_limit > 0 && !chunked && !is_async && !needs_all_rows(&request.headers);
     // Only changes have codes, so a read is spared the allocation.
-    let has_change = query.statements.iter().any(read_only::is_change);
     let first_error = has_change.then(|| Arc::new(OnceLock::new()));
 
     let request = QueryRequest {

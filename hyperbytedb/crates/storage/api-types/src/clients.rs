@@ -19,6 +19,9 @@ pub struct ClientReport {
     /// The ids of the tokens whose user lacks some of their rights.
     #[serde(default)]
     pub held_back_tokens: Vec<String>,
+    /// What concerns all clients behind a proxy. The previous release does not send it.
+    #[serde(default)]
+    pub warning: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -80,6 +80,9 @@ fn report_lines(report: &ClientReport, options: &str) -> Vec<String> {
             report.forgotten
         ));
     }
+    if let Some(warning) = &report.warning {
+        lines.push(format!("Warning: {warning}."));
+    }
 
     for client in &report.clients {
         lines.push(String::new());

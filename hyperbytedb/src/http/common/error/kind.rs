@@ -47,7 +47,7 @@ impl HttpError {
         Some(match self {
             _ if self.is_missing_right() => "privileges",
             HttpError::Auth(_) => "credentials",
-            HttpError::Origin(_) => "origin",
+            HttpError::Origin(_) | HttpError::Proxied => "origin",
             HttpError::Head(HeadError::Timeout(_)) => "head_too_slow",
             HttpError::Head(_) => "head",
             HttpError::RateLimited(_) => "rate_limit",
