@@ -165,10 +165,12 @@ impl Sandbox {
         self.path().join("wal")
     }
 
-    /// All files in the data directory with the given suffix, sorted.
+    /// All files in the data directory with the given suffix, sorted, except those that a restore has moved aside.
     #[must_use]
     pub fn data_files(&self, suffix: &str) -> Vec<PathBuf> {
-        find_files(&self.data_dir(), suffix)
+        let mut files = find_files(&self.data_dir(), suffix);
+        files.retain(|path| !path.to_string_lossy().contains("/.replaced-"));
+        files
     }
 
     /// The output of the node since the sandbox was created.

@@ -43,6 +43,7 @@ mod proxy_exports;
 mod repair;
 mod repairs;
 mod repairs_by_root;
+mod restore_in_place;
 mod round_trip;
 mod skip_missing;
 mod sql;

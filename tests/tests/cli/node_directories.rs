@@ -104,12 +104,8 @@ fn forced_restore_removes_only_the_files_of_the_node_even_if_parts_are_lost() {
             fs::remove_file(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
         }
 
-        // Without a catalog, nobody has seen the file that the backup lacks.
         let kept = sandbox.data_dir().join(".replaced-1");
-        assert_eq!(
-            kept.exists(),
-            lost.contains(&"meta") && !lost.contains(&"data")
-        );
+        assert_eq!(kept.exists(), !lost.contains(&"data"));
         if kept.exists() {
             assert_eq!(find_files(&kept, ".parquet").len(), 1);
             fs::remove_dir_all(kept).unwrap();

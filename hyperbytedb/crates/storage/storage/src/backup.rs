@@ -1,5 +1,6 @@
 //! Backups: a snapshot of an engine's data, as files and a manifest, and restoring an engine from one.
 
+mod credentials;
 mod encoding;
 mod old_files;
 mod recover;
@@ -8,6 +9,7 @@ mod restore_from_bucket;
 
 pub use crate::damage::find_bad_sector;
 pub use crate::files::ChecksumWriter;
+pub use credentials::Credentials;
 pub use old_files::{OldFile, OldFileKind, cataloged_paths, is_set_aside, list_old_files};
 pub use recover::{
     CatalogState, LiftedDuration, RecoveryReport, WalState, create_numbered_directory, recover,

@@ -1,6 +1,7 @@
 //! `hyperbytedb restore`: restores nodes and databases from backups.
 
 mod copy;
+mod credentials;
 mod directories;
 mod expiry;
 mod fetch;
@@ -52,19 +53,25 @@ pub struct RestoreCommand {
     /// Name of the backup, as printed by `backup list` (default: the newest)
     #[arg(long)]
     manifest: Option<String>,
-    /// Replace a node that has data. This deletes all that the backup lacks, including newer points, users and tokens.
+    /// Replace a node that has data. The node then lacks the points that were written since the backup.
     ///
     /// Without this flag, the command refuses directories that are not empty. With it, the command first copies the
-    /// backup, and then deletes the node's data files, WAL and catalog.
+    /// backup, and then removes the node's data files, WAL and catalog.
     ///
-    /// If the directories contain data files or WAL entries that the node's catalog does not know, the command still
-    /// restores the backup. But it then keeps the WAL, the catalog and the data files that the backup lacks, in folders
-    /// named `.replaced-N`.
+    /// An intact standalone node that gets its own backup keeps its users, passwords and tokens, if it has an
+    /// administrator. The command moves its WAL, its catalog and the data files that the backup lacks to folders named
+    /// `.replaced-N`, unless the disk is short of space.
+    ///
+    /// Any other node gets the backup's users and tokens, and its files are deleted. They are moved to those folders
+    /// only if there are data files or WAL entries that the node's catalog does not know.
     ///
     /// If the node has an S3 mirror, the restored data replaces that mirror when the node starts. Files that the backup
     /// lacks are deleted from the S3 bucket after `storage.s3.delete_after`.
     #[arg(long)]
     force: bool,
+    /// Take the users, passwords and tokens from the backup, although the node has its own. Revoked ones then work again
+    #[arg(long, requires = "force")]
+    credentials_from_backup: bool,
     /// Leave out the files that are corrupt or missing in the backup, and name each with its times and rows.
     ///
     /// This does not work with `--force`, which could delete the node's intact copy of such a file. A merge
@@ -137,6 +144,7 @@ pub fn merge_earlier_copy(root: &Path, connection: Connection) -> Result<(), Com
         from: root.to_string_lossy().into_owned(),
         manifest: None,
         force: false,
+        credentials_from_backup: false,
         skip_missing: false,
         database: None,
         name: None,

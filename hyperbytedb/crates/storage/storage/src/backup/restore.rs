@@ -7,7 +7,7 @@ use std::thread::ScopedJoinHandle;
 
 use plumbing::files::may_exist;
 
-use super::Manifest;
+use super::{Credentials, Manifest};
 use crate::catalog::database::Database;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::{TableName, Tombstone};
@@ -49,6 +49,8 @@ pub struct ReplacedCatalog {
     pub files: HashSet<PathBuf>,
     /// There may be entries in a WAL that it does not name.
     pub has_unknown_wal: bool,
+    /// Set if it is readable, and the backup is that of this very node.
+    pub own_credentials: Option<Credentials>,
 }
 
 impl ReplacedCatalog {
@@ -71,13 +73,18 @@ impl ReplacedCatalog {
                 lineage: is_own.then(|| manifest.lineage()),
                 files: HashSet::new(),
                 has_unknown_wal: is_unknown_wal(&config.wal_dir, scratch, None),
+                own_credentials: None,
             };
         };
 
         let identity = catalog.identity().ok().flatten();
         let lineage = catalog.lineage().ok().flatten();
         let paths = catalog.file_paths().unwrap_or_default();
+        let is_own = lineage == Some(manifest.lineage()) && lineage != Some(CatalogId::UNKNOWN);
         Self {
+            own_credentials: is_own
+                .then(|| Credentials::read(&catalog, manifest).ok())
+                .flatten(),
             catalog_id: identity.map(|identity| identity.catalog_id),
             // The manifests of the earliest releases have no id.
             lineage: lineage
@@ -92,6 +99,25 @@ impl ReplacedCatalog {
                 identity.map(|identity| identity.wal_id),
             ),
         }
+    }
+
+    /// Like [`restore`], in the place of this catalog. The lineage and the credentials are written first, so that the
+    /// repetition of an interrupted restore still finds them.
+    ///
+    /// # Errors
+    /// As [`restore`].
+    pub fn replace(&self, config: &EngineConfig, manifest: &Manifest) -> Result<()> {
+        let catalog = create_catalog(config, manifest)?;
+
+        let mut transaction = CatalogTransaction::default();
+        transaction.put_lineage(self.lineage);
+        if self.own_credentials.is_some() {
+            put_users_and_organization(&mut transaction, manifest);
+        }
+        catalog.commit(transaction)?;
+
+        record_restore(&catalog, manifest)?;
+        fill_catalog(&catalog, config, manifest)
     }
 
     /// Makes the backups of the restored node count as those of the replaced one.
@@ -168,9 +194,7 @@ fn has_files_of_other_databases(data_dir: &Path, manifest: &Manifest) -> Result<
 /// # Errors
 /// When there is a catalog with databases, or a file is missing or corrupt.
 pub fn restore(config: &EngineConfig, manifest: &Manifest) -> Result<()> {
-    let catalog = create_catalog(config, manifest)?;
-    record_restore(&catalog, manifest)?;
-    fill_catalog(&catalog, config, manifest)
+    ReplacedCatalog::default().replace(config, manifest)
 }
 
 /// Like [`restore`], for a node that has all its points. It therefore does not count as restored.
@@ -277,12 +301,7 @@ pub(super) fn write_records(catalog: &Catalog, manifest: &Manifest) -> Result<()
     }
 
     transaction.put_migration(manifest.migration.as_ref());
-    let mut organization = manifest.organization.clone();
-    organization.streams.iter_mut().for_each(Streams::pause);
-    transaction.put_organization(&organization);
-    for user in &manifest.users {
-        transaction.put_user(user);
-    }
+    put_users_and_organization(&mut transaction, manifest);
     for run in &manifest.last_runs {
         transaction.put_last_run(run);
     }
@@ -298,6 +317,15 @@ pub(super) fn write_records(catalog: &Catalog, manifest: &Manifest) -> Result<()
         transaction.put_database(database);
     }
     catalog.commit(transaction)
+}
+
+fn put_users_and_organization(transaction: &mut CatalogTransaction, manifest: &Manifest) {
+    let mut organization = manifest.organization.clone();
+    organization.streams.iter_mut().for_each(Streams::pause);
+    transaction.put_organization(&organization);
+    for user in &manifest.users {
+        transaction.put_user(user);
+    }
 }
 
 fn write_if_full(catalog: &Catalog, transaction: &mut CatalogTransaction) -> Result<()> {

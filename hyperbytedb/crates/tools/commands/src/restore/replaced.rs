@@ -6,17 +6,121 @@
 use std::collections::HashMap;
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use client::output::{CommandError, format_bytes, format_count, print};
-use plumbing::shell::shell_flag;
+use client::output::{CommandError, format_bytes, format_count, print, warn};
+use plumbing::shell::{shell_flag, shell_quote};
 use storage::backup::{Manifest, ReplacedCatalog, create_numbered_directory, is_set_aside};
 use storage::{EngineConfig, is_finished_data_file, merge_command, set_aside_command};
+use walkdir::WalkDir;
 
-use crate::node_directories::{REPLACED_DIR, node_entries, remove_empty_parents, remove_entries};
+use crate::node_directories::{
+    REPLACED_DIR, node_entries, remove_empty_parents, remove_entries, remove_node,
+};
 
 /// The port of the second node.
 const SECOND_PORT: u16 = 18086;
+/// An intact node's files are kept if a fifth of the disk stays free.
+const MIN_FREE_DIVISOR: u64 = 5;
+/// On a fuller disk they are kept if they take a tenth of the usable space at most, since deleting them would not help.
+const NEGLIGIBLE_DIVISOR: u64 = 10;
+
+/// Leaves the directories without a node, once the backup of `manifest` has arrived. A node that gets its own backup has
+/// the only copy of its newer points, and whoever restores it may not have thought of them.
+pub(super) fn clear_for_backup(
+    config: &EngineConfig,
+    replaced: &ReplacedCatalog,
+    manifest: &Manifest,
+) -> Result<(), CommandError> {
+    let is_own = replaced.own_credentials.is_some();
+    let has_unknown_data =
+        replaced.has_unknown_wal || !find_unknown_files(config, replaced, manifest)?.is_empty();
+
+    if has_unknown_data || is_own && has_room_to_keep(config, manifest)? {
+        let directories: Vec<String> = move_node_aside(config, manifest, "the backup")?
+            .iter()
+            .map(|path| shell_quote(&path.to_string_lossy()))
+            .collect();
+        if !directories.is_empty() {
+            print(&format!(
+                "To free the space of the kept directories, and lose their points for good, run `rm -r {}`.\n",
+                directories.join(" ")
+            ));
+        }
+        return Ok(());
+    }
+
+    if is_own {
+        warn(
+            "warning: the disk is too full to keep the replaced files, so they are deleted, with the points that were \
+             written since the backup",
+        );
+    }
+    Ok(remove_node(config)?)
+}
+
+/// Returns true if the disk of the data files can spare the space of what [`move_node_aside`] would keep.
+fn has_room_to_keep(config: &EngineConfig, manifest: &Manifest) -> Result<bool, CommandError> {
+    let disk = rustix::fs::statvfs(&config.data_dir)?;
+    let mut space = DiskSpace {
+        total: disk.f_blocks.saturating_mul(disk.f_frsize),
+        free: disk.f_bavail.saturating_mul(disk.f_frsize),
+        reserved: config.disk_free_bytes_min,
+        // Otherwise a job that restores every night would fill the disk in small steps.
+        kept: earlier_kept_bytes(config),
+    };
+
+    let restored = file_lengths(config, manifest);
+    for path in node_entries(config)? {
+        let file = path.symlink_metadata()?;
+        if is_in_store(config, &path) || may_be_only_copy(&path, &restored) {
+            space.kept += file.len();
+        } else if file.nlink() == 1 {
+            space.free += file.len();
+        }
+    }
+    Ok(space.suffices())
+}
+
+fn is_in_store(config: &EngineConfig, path: &Path) -> bool {
+    [&config.wal_dir, &config.meta_dir]
+        .iter()
+        .any(|directory| path.parent() == Some(directory))
+}
+
+/// The size of what earlier commands have moved aside, as far as it can be read.
+fn earlier_kept_bytes(config: &EngineConfig) -> u64 {
+    let is_kept = |entry: &walkdir::DirEntry| {
+        entry.depth() != 1
+            || entry
+                .file_name()
+                .to_string_lossy()
+                .starts_with(REPLACED_DIR)
+    };
+
+    [&config.data_dir, &config.wal_dir, &config.meta_dir]
+        .into_iter()
+        .flat_map(|directory| WalkDir::new(directory).into_iter().filter_entry(is_kept))
+        .filter_map(|entry| Some(entry.ok()?.metadata().ok()?.len()))
+        .sum()
+}
+
+/// A disk after a restore that keeps the replaced files, in bytes.
+struct DiskSpace {
+    total: u64,
+    free: u64,
+    /// With less free space, the node takes no writes.
+    reserved: u64,
+    kept: u64,
+}
+
+impl DiskSpace {
+    fn suffices(&self) -> bool {
+        self.free >= self.reserved.max(self.total / MIN_FREE_DIVISOR)
+            || self.kept <= self.free.saturating_sub(self.reserved) / NEGLIGIBLE_DIVISOR
+    }
+}
 
 /// The data files that neither the replaced catalog nor `manifest` has. Whoever replaces the node has not seen their
 /// points in it, and so has not decided to give them up.
@@ -46,12 +150,12 @@ pub(super) fn describe_files(files: &[PathBuf]) -> io::Result<String> {
 }
 
 /// Leaves the directories without a node, and says how to get back the points that `manifest` lacks. `source` says
-/// where that comes from.
+/// where that comes from. Returns the directories that it has created.
 pub(super) fn move_node_aside(
     config: &EngineConfig,
     manifest: &Manifest,
     source: &str,
-) -> Result<(), CommandError> {
+) -> Result<Vec<PathBuf>, CommandError> {
     let entries = node_entries(config)?;
     let in_directory = |directory: &Path| -> Vec<&PathBuf> {
         entries
@@ -65,10 +169,11 @@ pub(super) fn move_node_aside(
     let restored = file_lengths(config, manifest);
     let (files, disposable): (Vec<PathBuf>, Vec<PathBuf>) = entries
         .iter()
-        .filter(|path| !wal.contains(path) && !catalog.contains(path))
+        .filter(|path| !is_in_store(config, path))
         .cloned()
         .partition(|path| may_be_only_copy(path, &restored));
 
+    let mut directories = Vec::new();
     if !files.is_empty() || !wal.is_empty() {
         fs::create_dir_all(&config.data_dir)?;
         let node_dir = create_numbered_directory(&config.data_dir, REPLACED_DIR)?;
@@ -83,6 +188,7 @@ pub(super) fn move_node_aside(
         files
             .iter()
             .for_each(|path| remove_empty_parents(config, path));
+        directories.extend([node_dir, wal_dir]);
     }
     if !catalog.is_empty() {
         let meta_dir = create_numbered_directory(&config.meta_dir, REPLACED_DIR)?;
@@ -91,8 +197,11 @@ pub(super) fn move_node_aside(
             "the replaced catalog is in {}\n",
             meta_dir.display()
         ));
+        directories.push(meta_dir);
     }
-    Ok(remove_entries(config, &disposable)?)
+
+    remove_entries(config, &disposable)?;
+    Ok(directories)
 }
 
 fn file_lengths(config: &EngineConfig, manifest: &Manifest) -> HashMap<PathBuf, u64> {
@@ -180,4 +289,28 @@ fn print_way_back(kept: &str, node_dir: &Path, wal_dir: &Path, commands: &[Strin
         wal_dir.display(),
         commands.join(" and "),
     ));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_are_kept_if_a_fifth_of_the_disk_stays_free_or_deleting_them_would_not_help() {
+        for (free, reserved, kept, expected) in [
+            (200, 10, 700, true),
+            (199, 10, 700, false),
+            (110, 10, 10, true),
+            (110, 10, 11, false),
+            (500, 600, 1, false),
+        ] {
+            let space = DiskSpace {
+                total: 1000,
+                free,
+                reserved,
+                kept,
+            };
+            assert_eq!(space.suffices(), expected, "{free} {reserved} {kept}");
+        }
+    }
 }

@@ -9,19 +9,20 @@ use config::Config;
 use daemon::directory_owners::DirectoryOwners;
 use influxql::quote_ident;
 use plumbing::files::may_exist;
-use storage::backup::{self, Manifest, ReplacedCatalog};
+use storage::backup::{Manifest, ReplacedCatalog};
 use storage::{Database, DirectoryLock, ResourceId, Streams};
 use storage_settings::mirror_settings;
 use task_script::deactivate_senders;
 use tempfile::TempDir;
 
+use super::credentials::choose_credentials;
 use super::fetch::copy_files;
 use super::refusals::{check_bucket, check_no_other_data, explain_bucket_loss, explain_refusal};
-use super::replaced::{find_unknown_files, move_node_aside};
+use super::replaced::clear_for_backup;
 use super::{RestoreCommand, select_backup};
 use crate::node_directories::{
     Contents, STAGING_DIR, absolute_engine_config, describe_directories, examine, foreign_error,
-    move_contents, remove_node,
+    move_contents,
 };
 use crate::store::open_store_with_config;
 
@@ -86,7 +87,11 @@ pub(super) fn restore_node(command: &RestoreCommand, config: &Config) -> Result<
     check_no_other_data(&command.from, &stored, &absolute_engine_config(config))?;
     let _lock = lock_for_replacement(config, command.force, || explain_refusal(config, manifest))?;
     let config = absolute_engine_config(config);
-    let replaced = ReplacedCatalog::read(&config, TempDir::new()?.path(), manifest);
+    let mut replaced = ReplacedCatalog::read(&config, TempDir::new()?.path(), manifest);
+    if config.replication.is_some() {
+        // A member's credentials are its cluster's, and its peers have the newer points.
+        replaced.own_credentials = None;
+    }
     let predecessors = match &bucket {
         Some(bucket) => check_bucket(bucket, &config, manifest, &replaced, command.force)?,
         None => None,
@@ -105,16 +110,17 @@ pub(super) fn restore_node(command: &RestoreCommand, config: &Config) -> Result<
         config.disk_free_bytes_min,
         command.on_damage(),
     )?;
-    let manifest = &skipped.remove_from(manifest);
-    if find_unknown_files(&config, &replaced, manifest)?.is_empty() && !replaced.has_unknown_wal {
-        remove_node(&config)?;
-    } else {
-        move_node_aside(&config, manifest, "the backup")?;
-    }
+    let mut manifest = skipped.remove_from(manifest);
+    let credentials_report = replaced
+        .own_credentials
+        .as_ref()
+        .filter(|credentials| credentials.has_admin())
+        .map(|credentials| choose_credentials(command, name, credentials, &mut manifest));
+    clear_for_backup(&config, &replaced, &manifest)?;
 
     move_contents(&staging_dir, &config.data_dir)?;
-    backup::restore(&config, manifest)?;
-    replaced.pass_on_lineage(&config)?;
+    replaced.replace(&config, &manifest)?;
+    print(&credentials_report.unwrap_or_default());
     // The replaced catalog proves nothing: a start on a new machine creates one, even if it is refused.
     if bucket.is_some() && command.force {
         warn(&explain_bucket_loss(&config));
@@ -126,7 +132,7 @@ pub(super) fn restore_node(command: &RestoreCommand, config: &Config) -> Result<
     if manifest.is_secured && !config_sets_auth {
         print("the node will require credentials, as the node of the backup did\n");
     }
-    print_destinations(manifest, &senders);
+    print_destinations(&manifest, &senders);
     let files = format_count(manifest.files().count() as u64, "file");
     print(&format!("{name}: {files}; start the node\n"));
     Ok(())
