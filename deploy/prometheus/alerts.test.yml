@@ -434,11 +434,15 @@ tests:
       - {series: "hyperbytedb_series_of_one_database_limit{namespace='quiet-1',instance='a'}", values: "100x30"}
       - {series: "hyperbytedb_series_of_one_database{namespace='quiet-1',instance='b'}", values: "81x30"}
       - {series: "hyperbytedb_series_of_one_database_limit{namespace='quiet-1',instance='b'}", values: "0x30"}
+      - {series: "hyperbytedb_series_memory_bytes{namespace='trouble-1',instance='b'}", values: "81x30"}
+      - {series: "hyperbytedb_series_memory_limit_bytes{namespace='trouble-1',instance='b'}", values: "100x30"}
+      - {series: "hyperbytedb_series_memory_bytes{namespace='quiet-1',instance='b'}", values: "81x30"}
+      - {series: "hyperbytedb_series_memory_limit_bytes{namespace='quiet-1',instance='b'}", values: "0x30"}
     promql_expr_test:
       - eval_time: 15m
         expr: count by (namespace) (ALERTS{alertname="SeriesNearLimit", alertstate="firing"})
         exp_samples:
-          - {labels: "{namespace='trouble-1'}", value: 1}
+          - {labels: "{namespace='trouble-1'}", value: 2}
   - interval: 1m
     input_series:
       - {series: "hyperbytedb_replicator_agreement_differing_total{namespace='trouble-1',instance='a'}", values: "0+1x120"}

@@ -311,12 +311,12 @@ groups:
           description: "{{ $value }} files are to be merged on {{ $labels.instance }}, more than twice as many as a day ago."
           runbook_url: docs/repair/runbook.md#compactionbehind
       - alert: SeriesNearLimit
-        expr: "hyperbytedb_series_of_one_database / (hyperbytedb_series_of_one_database_limit > 0) > 0.8"
+        expr: "hyperbytedb_series_of_one_database / (hyperbytedb_series_of_one_database_limit > 0) > 0.8 or hyperbytedb_series_memory_bytes / (hyperbytedb_series_memory_limit_bytes > 0) > 0.8"
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "A database has nearly as many series as it may have"
-          description: "A database on {{ $labels.instance }} has {{ $value | humanizePercentage }} of the series that it may have. Points of further ones will be refused."
+          summary: "A database or a node has nearly as many series as it may have"
+          description: "The series on {{ $labels.instance }} have reached {{ $value | humanizePercentage }} of the limit of a database, or of their memory. Points of further ones will be refused."
           runbook_url: docs/repair/runbook.md#seriesnearlimit
       - alert: ReplicaDiffers
         expr: "increase(hyperbytedb_replicator_agreement_differing_total[10m]) > 0"

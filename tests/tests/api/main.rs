@@ -39,6 +39,7 @@ mod remote_write;
 mod request_heads;
 mod scans;
 mod select_into;
+mod series_memory;
 mod shortened_retention;
 mod small_answers;
 mod snapshots;

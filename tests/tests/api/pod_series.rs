@@ -15,13 +15,12 @@ fn write_pods(client: &Client, database: &str, tags: &str, pods: Range<usize>) -
 }
 
 #[test]
-fn series_with_a_metric_name_exceed_the_default_limit_until_the_node_has_one_for_each_2_kib() {
-    // This allows 102,400 series.
-    let sandbox = Sandbox::new().with("server", "memory_mb", "200");
+fn series_with_a_metric_name_exceed_the_default_limit_until_they_fill_their_memory() {
+    // The series up to the limit of tag values take 11 MiB.
+    let sandbox = Sandbox::new().with("cardinality", "series_memory_max_mb", "12");
     let node = sandbox.start();
     let client = node.client();
-    client.run("CREATE DATABASE db; CREATE DATABASE other");
-    assert_eq!(write_pods(client, "other", "", 0..2_000).status, 204);
+    client.run("CREATE DATABASE db");
     for start in (0..DEFAULT_LIMIT).step_by(10_000) {
         assert_eq!(
             write_pods(client, "db", "", start..start + 10_000).status,
@@ -34,7 +33,6 @@ fn series_with_a_metric_name_exceed_the_default_limit_until_the_node_has_one_for
         plain.contains("max-values-per-tag limit exceeded"),
         "{plain}"
     );
-    assert!(!plain.contains("Prometheus"), "{plain}");
 
     let named = ",__name__=m";
     assert_eq!(
@@ -42,8 +40,8 @@ fn series_with_a_metric_name_exceed_the_default_limit_until_the_node_has_one_for
         204
     );
 
-    let full = write_pods(client, "db", named, 100_000..100_500).text();
-    for part in ["102400 series", "shorten the retention", "dropped=100\""] {
+    let full = write_pods(client, "db", named, 100_000..110_000).text();
+    for part in ["series memory limit exceeded", "shorten their retention"] {
         assert!(full.contains(part), "{full}");
     }
 }

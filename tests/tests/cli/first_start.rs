@@ -125,10 +125,11 @@ fn influxdb_variables_override_single_keys_of_influxdb_conf() {
     ];
     let sandbox = sandbox_with_conf(text, &variables);
     let output = tools::run(&mut sandbox.command(&["config", "show", "--changed"]));
-    // The footer cache follows the memory even of a large machine.
+    // These keys follow the memory even of a large machine.
+    let derived = ["footer_cache_mb", "series_memory_max_mb"];
     let lines: Vec<&str> = output
         .lines()
-        .filter(|line| line.contains('=') && !line.starts_with("footer_cache_mb"))
+        .filter(|line| line.contains('=') && !derived.iter().any(|key| line.starts_with(key)))
         .collect();
     for line in [
         "enabled = false",

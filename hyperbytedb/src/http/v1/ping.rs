@@ -29,6 +29,10 @@ const NOT_MIRRORED: &str = "files are not being mirrored to S3";
 /// The longest time for which a probe waits for the check of its password.
 const MAX_LOGIN_WAIT: Duration = Duration::from_millis(500);
 
+/// The warning about series begins when they take this much of their limit, which leaves the owner time to act.
+const SERIES_WARNING_PERCENT: usize = 70;
+const LISTED_MEASUREMENTS: usize = 3;
+
 /// A message in two wordings.
 struct Finding {
     /// What anybody may read. It has no names of databases or measurements, and no paths.
@@ -236,6 +240,7 @@ fn warnings(probe: &HealthProbe<'_>) -> Vec<Finding> {
         warnings.push(Finding::plain(warning.to_string()));
     }
 
+    warnings.extend(series_memory_warning(engine));
     if let Some(warning) = engine.orphan_warning() {
         let count: String = warning.chars().take_while(char::is_ascii_digit).collect();
         let cause = format!(
@@ -254,6 +259,42 @@ fn warnings(probe: &HealthProbe<'_>) -> Vec<Finding> {
         warnings.push(Finding::new(cause, warning));
     }
     warnings
+}
+
+/// A node whose series fill their memory still passes, since it stores the points of all the series that it has.
+fn series_memory_warning(engine: &Engine) -> Option<Finding> {
+    let memory = engine.series_memory();
+    let percent = (memory.bytes * 100)
+        .checked_div(memory.bytes_max)
+        .filter(|percent| *percent >= SERIES_WARNING_PERCENT)?;
+
+    let consequence = if percent < 100 {
+        "and at 100% the node will reject points of new series"
+    } else {
+        "so the node rejects points of new series"
+    };
+    let warning = format!(
+        "series take {percent}% of the {} MiB of cardinality.series_memory_max_mb, {consequence}. Drop series or shorten \
+         their retention, or raise that key if the machine has memory to spare",
+        memory.bytes_max >> 20
+    );
+
+    let largest: Vec<String> = engine
+        .largest_series_indexes(LISTED_MEASUREMENTS)
+        .iter()
+        .map(|(name, bytes)| {
+            let mebibytes = *bytes as f64 / f64::from(1 << 20);
+            format!(
+                "{:?}.{:?}.{:?} ({mebibytes:.1} MiB)",
+                name.database, name.policy, name.measurement
+            )
+        })
+        .collect();
+    let full = format!(
+        "{warning}. The largest measurements are {}",
+        largest.join(", ")
+    );
+    Some(Finding::new(warning, full))
 }
 
 /// Describes the data that this node has lost, if any. The node can still serve and store everything else.

@@ -154,6 +154,7 @@ fn check_shape(shape: Shape, seed: u64) -> Vec<String> {
     let mut sandbox = quiet_sandbox()
         .with("server", "memory_mb", "1024")
         .with("cardinality", "max_tag_values_per_measurement", "0")
+        .with("cardinality", "series_memory_max_mb", "0")
         .with("flush", "wal_size_threshold_mb", "140");
     let mut failures = Vec::from_iter(check_flush(&sandbox, shape));
 

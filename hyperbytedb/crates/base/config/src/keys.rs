@@ -464,6 +464,9 @@ section! {
         pub max_tag_values_per_measurement: usize = 100_000,
         /// Maximum number of series in a database. 0 = no limit.
         pub max_series_per_database: usize = 10_000_000,
+        /// Memory in MiB for the series of all databases. Once they [fill it](sizing.md#memory-for-series), points of new series
+        /// are rejected. 0 = no limit. By default, the node lowers this to [a little less than half of its memory](sizing.md#memory-limits).
+        pub series_memory_max_mb: usize = 1_048_576,
     }
 }
 

@@ -1,10 +1,10 @@
 //! Lowers the default memory limits to fit the machine.
 //!
 //! Each limit is a share of the *budget*: the machine's memory, less what the node needs whatever its limits are. A
-//! limit never exceeds its built-in default. A machine with 8 GB reaches all of them but that of the footer cache, whose
-//! contents grow with the series and the files. The shares were chosen with the load in
-//! `tests/tests/storage/memory_limit.rs`. They leave much of the budget unassigned, because a request body takes several
-//! times its size while it is decoded, and because the series index has no limit in bytes.
+//! limit never exceeds its built-in default. A machine with 8 GB reaches all of them but those of the series and of the
+//! footer cache, whose contents grow with the series and the files. The shares were chosen with the load in
+//! `tests/tests/storage/memory_limit.rs`. A request body takes several times its size while it is decoded, so its share
+//! is small. The shares add up to more than the budget, because a node hardly ever reaches all limits at once.
 //!
 //! A key that the user has set never changes. The keys that validation relates to it are fitted around it, so that a
 //! configuration that is valid on one machine is valid on all.
@@ -54,8 +54,8 @@ const MB_PER_REPAIR_CHUNK_MB: usize = 64;
 const MB_PER_COPIED_TAGS_MB: usize = 28;
 const COPIED_TAGS_MAX_MB: usize = 256;
 const CONNECTIONS_PER_MB: usize = 8;
-/// One series for each 2 KiB, which leaves most of the memory to the limits above.
-const EXEMPT_SERIES_PER_MB: usize = 512;
+/// The share of the budget for the series. With it, ten million short series fit into a machine with 4 GiB.
+const SERIES_PER_MILLE: usize = 500;
 
 /// The limits that depend on the machine, for the log.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -138,12 +138,6 @@ impl MachineMemory {
         (self.mebibytes() / MB_PER_COPIED_TAGS_MB).min(COPIED_TAGS_MAX_MB) << 20
     }
 
-    /// The number of series in the node up to which Prometheus' series may exceed the default limit of tag values.
-    #[must_use]
-    pub fn exempt_series_max(self) -> usize {
-        self.mebibytes().saturating_mul(EXEMPT_SERIES_PER_MB)
-    }
-
     /// The number of passwords that may be checked concurrently.
     #[must_use]
     pub fn password_checks_max(self) -> usize {
@@ -221,6 +215,12 @@ impl LimitPlanner<'_> {
         self.lower("compaction.memory_max_mb", compaction, self.share(80, 16));
         let buffer = &mut config.subscriptions.buffer_max_mb;
         self.lower("subscriptions.buffer_max_mb", buffer, self.share(30, 2));
+        let series = &mut config.cardinality.series_memory_max_mb;
+        self.lower(
+            "cardinality.series_memory_max_mb",
+            series,
+            self.share(SERIES_PER_MILLE, 16),
+        );
     }
 
     /// The largest body must fit into the memory for bodies, both as sent and decompressed. Otherwise it would get 503

@@ -72,9 +72,11 @@ pub fn engine_config(config: &Config) -> EngineConfig {
 
     engine.measurements_max = config.cardinality.max_measurements_per_database;
     engine.tag_values_max = config.cardinality.max_tag_values_per_measurement;
-    if !config.sets_tag_value_limit {
-        engine.exempt_series_max = config.memory().exempt_series_max();
-    }
+    engine.exempts_metrics = !config.sets_tag_value_limit;
+    engine.series_bytes_max = config
+        .cardinality
+        .series_memory_max_mb
+        .saturating_mul(1 << 20);
     engine.string_bytes_max = config.write.max_string_bytes;
     engine.widen_integers = config.write.widen_integers;
     engine.series_max = config.cardinality.max_series_per_database;

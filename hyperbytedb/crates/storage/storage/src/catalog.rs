@@ -23,7 +23,7 @@ use crate::error::{Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults};
 use crate::ids::{CatalogId, WalId};
 use crate::kv::{KvPurpose, KvStore};
-use crate::series::load::KeyBatch;
+use crate::series::keys::KeyBatch;
 use crate::wal::{Wal, WalWatermark, Watermarks};
 
 pub mod applied;

@@ -200,8 +200,10 @@ pub struct EngineConfig {
     pub series_max: usize,
     /// The maximum number of values of one tag key in a measurement; 0 = no limit.
     pub tag_values_max: usize,
-    /// Series with the tag `__name__` may exceed `tag_values_max` while the node has fewer series than this; 0 = never.
-    pub exempt_series_max: usize,
+    /// Whether series with the tag `__name__` may exceed `tag_values_max`.
+    pub exempts_metrics: bool,
+    /// The memory of all series at which clients' points of new series are rejected, in bytes; 0 = no limit.
+    pub series_bytes_max: usize,
     /// The maximum length of a string field in bytes; 0 = no limit.
     pub string_bytes_max: usize,
     /// Store integers written to a float field as floats, instead of rejecting the points.
@@ -252,7 +254,8 @@ impl EngineConfig {
             measurements_max: 0,
             series_max: 0,
             tag_values_max: 0,
-            exempt_series_max: 0,
+            exempts_metrics: false,
+            series_bytes_max: 0,
             string_bytes_max: 0,
             widen_integers: false,
             disk_free_bytes_min: 0,

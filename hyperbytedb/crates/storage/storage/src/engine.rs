@@ -23,6 +23,7 @@ mod repair;
 mod replicate;
 mod reservation;
 mod schema_changes;
+mod series_memory;
 mod settlement;
 mod source_changes;
 mod status;
@@ -44,6 +45,7 @@ pub use progress::{StartupProgress, StartupStep};
 pub use repair::{DamageReport, DamagedFile, Obstacle, RepairError, VerifiedFiles};
 pub use replicate::{ReplicateRequest, ReplicateResult};
 pub use reservation::Reservation;
+pub use series_memory::SeriesMemory;
 pub use settlement::{Completeness, FinishedFetch, Settlement};
 pub use status::{ContentStats, EngineStatus};
 pub use streams::{StreamReader, Unsent};
@@ -85,6 +87,7 @@ use crate::purge::{PurgeBarrier, purge_loop};
 use crate::retention::{RemovalScope, expire, worker::retention_loop};
 use crate::scrub::scrub_loop;
 use crate::secured::Secured;
+use crate::series::memory::SeriesBytes;
 use crate::state::{
     CompactionState, DeleteQueue, Directories, EnginePositions, EngineState, ExpiryHolds,
     FileInventory, FlushState, ReplicationState, ReservationState, RetentionState, SourceChanges,
@@ -467,6 +470,7 @@ fn build_state(
         inventory: FileInventory::new(purge),
         wal_entries_lost: AtomicU64::new(0),
         schema: SchemaLock::default(),
+        series_bytes: SeriesBytes::default(),
         positions: Mutex::new(EnginePositions::default()),
         publishing: RwLock::default(),
         flush: FlushState::default(),

@@ -32,7 +32,7 @@ use crate::catalog::{Catalog, CatalogVisitor, TableRecord};
 use crate::config::EngineConfig;
 use crate::error::Result;
 use crate::files::LocalStore;
-use crate::series::load::KeyBatch;
+use crate::series::keys::KeyBatch;
 
 /// Read-only access to the directories of an engine.
 pub struct Inspector {

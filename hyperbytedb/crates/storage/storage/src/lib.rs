@@ -116,8 +116,8 @@ pub use engine::{
     AntiEntropyTable, Completeness, ContentStats, DamageReport, DamagedFile, DayFingerprint,
     Engine, EngineStatus, Environment, FileList, FinishedFetch, LocalEntries, MISSING_WAL_FILE,
     MemberFacts, Obstacle, RepairError, ReplicateRequest, ReplicateResult, ReplicationPosition,
-    Reservation, Settlement, StartupProgress, StartupStep, StreamReader, Unsent, VerifiedFiles,
-    WriteOptions, WriteRequest,
+    Reservation, SeriesMemory, Settlement, StartupProgress, StartupStep, StreamReader, Unsent,
+    VerifiedFiles, WriteOptions, WriteRequest,
 };
 pub use error::{
     CorrectionError, Loss, MigrationError, OrganizationError, RepairSource, Result, StorageError,

@@ -10,12 +10,16 @@ use points::TagSet;
 use std::borrow::Cow;
 use std::hash::BuildHasher;
 
+use crate::series::keys::SeriesKeys;
+use crate::series::memory::{SeriesBytes, Share, TABLE_BYTES, series_bytes};
 use crate::series::tag_index::{SeriesSet, TagIndex};
 
 pub mod budget;
 pub mod filter;
 pub mod filter_index;
-pub mod load;
+pub mod keys;
+mod load;
+pub mod memory;
 pub mod moment;
 pub mod order;
 pub mod select;
@@ -24,9 +28,6 @@ pub mod tag_index;
 mod tests;
 pub mod witness;
 
-/// The keys of dropped series are not worth freeing until they take more than this many bytes.
-const MIN_RECLAIM_BYTES: usize = 1 << 20;
-
 /// Comparing a key with this many neighbouring ones takes about as long as one lookup in a large hash table.
 const MAX_NEARBY_SERIES: usize = 16;
 
@@ -34,14 +35,9 @@ const MAX_NEARBY_SERIES: usize = 16;
 pub type SeriesId = u32;
 
 /// All series of one measurement.
-///
-/// All keys share one buffer. The memory per series is its key, an 8-byte offset, a 4-byte hash table slot, and its
-/// entries in the tag index.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct SeriesIndex {
-    keys: Vec<u8>,
-    /// `ends[i]` is where the key of series `i` ends.
-    ends: Vec<u64>,
+    keys: SeriesKeys,
     slots: HashTable<SeriesId>,
     hasher: FixedState,
     /// Series that were not dropped. Ids of dropped series are not reused.
@@ -53,8 +49,9 @@ pub struct SeriesIndex {
     drop_log: Vec<SeriesId>,
     /// Dropped series that may still have rows in memory.
     dropped: SeriesSet,
-    /// Bytes of keys of dropped series.
-    dropped_bytes: usize,
+    /// Dropped series that have no rows in memory, and whose keys have not been freed yet.
+    unused: SeriesSet,
+    memory: Share,
     /// The first series that is not in the catalog yet.
     pub(crate) first_unpersisted: usize,
 }
@@ -64,8 +61,7 @@ impl Default for SeriesIndex {
         // Keyed per process, so that no client can choose keys that collide.
         let seed = std::collections::hash_map::RandomState::new().hash_one(0_u8);
         Self {
-            keys: Vec::new(),
-            ends: Vec::new(),
+            keys: SeriesKeys::default(),
             slots: HashTable::new(),
             hasher: FixedState::with_seed(seed),
             live: SeriesSet::new(),
@@ -73,7 +69,8 @@ impl Default for SeriesIndex {
             drop_count: 0,
             drop_log: Vec::new(),
             dropped: SeriesSet::new(),
-            dropped_bytes: 0,
+            unused: SeriesSet::new(),
+            memory: Share::default(),
             first_unpersisted: 0,
         }
     }
@@ -188,7 +185,7 @@ impl SeriesIndex {
     /// Series that were loaded at startup have their ids in the order of their keys. Comparing with the keys just after
     /// the previous one then reads memory in order, whereas the hash table of a large index misses the cache every time.
     pub fn find_next(&self, key: &[u8], next_id: &mut SeriesId) -> Option<SeriesId> {
-        let mut nearby = (*next_id..self.ends.len() as SeriesId).take(MAX_NEARBY_SERIES);
+        let mut nearby = (*next_id..self.issued_ids() as SeriesId).take(MAX_NEARBY_SERIES);
         let found = nearby
             .find(|id| self.key(*id) >= key)
             .filter(|id| self.key(*id) == key && (self.drop_count == 0 || self.is_live(*id)))
@@ -202,17 +199,17 @@ impl SeriesIndex {
         if let Some(id) = self.find(key) {
             return (id, false);
         }
-        let id = SeriesId::try_from(self.ends.len()).unwrap_or(SeriesId::MAX);
-        self.keys.extend_from_slice(key);
-        self.ends.push(self.keys.len() as u64);
+
+        let id = SeriesId::try_from(self.issued_ids()).unwrap_or(SeriesId::MAX);
+        let table_bytes = if self.is_empty() { TABLE_BYTES } else { 0 };
+        self.keys.push(key);
         self.live.insert(id);
-        self.tags.insert(id, key);
-        let keys = &self.keys;
-        let ends = &self.ends;
-        let hasher = &self.hasher;
-        self.slots.insert_unique(hasher.hash_one(key), id, |id| {
-            hasher.hash_one(key_at(keys, ends, *id))
-        });
+        let tag_bytes = self.tags.insert(id, key);
+        self.memory.add(table_bytes + series_bytes(key) + tag_bytes);
+
+        let rehash = |id: &SeriesId| self.hasher.hash_one(self.keys.get(*id));
+        self.slots
+            .insert_unique(self.hasher.hash_one(key), id, rehash);
         (id, true)
     }
 
@@ -221,7 +218,7 @@ impl SeriesIndex {
     pub fn key(&self, id: SeriesId) -> &[u8] {
         #[cfg(test)]
         KEYS_READ.set(KEYS_READ.get() + 1);
-        key_at(&self.keys, &self.ends, id)
+        self.keys.get(id)
     }
 
     /// The tags of a series.
@@ -246,9 +243,13 @@ impl SeriesIndex {
         self.drop_count += 1;
         self.drop_log.push(id);
         self.dropped.insert(id);
-        let key = key_at(&self.keys, &self.ends, id);
-        self.dropped_bytes += key.len();
-        self.tags.remove(id, key);
+
+        let key = self.keys.get(id);
+        let tag_bytes = self.tags.remove(id, key);
+        let table_bytes = if self.is_empty() { TABLE_BYTES } else { 0 };
+        self.memory
+            .subtract(table_bytes + series_bytes(key) + tag_bytes);
+
         let hash = self.hasher.hash_one(key);
         if let Ok(entry) = self.slots.find_entry(hash, |other| *other == id) {
             entry.remove();
@@ -292,40 +293,44 @@ impl SeriesIndex {
 
     /// Records that some dropped series have no more rows in memory.
     pub fn forget_dropped(&mut self, series: &SeriesSet) {
+        self.unused |= series & &self.dropped;
         self.dropped -= series;
     }
 
-    /// Returns true if dropped series take most of the memory for keys.
+    /// Returns true if [`SeriesIndex::free_dropped`] has something to free.
     #[must_use]
-    pub fn has_many_dropped(&self) -> bool {
-        self.dropped_bytes > MIN_RECLAIM_BYTES && self.dropped_bytes > self.keys.len() / 2
+    pub fn has_unused_keys(&self) -> bool {
+        !self.unused.is_empty()
     }
 
-    /// Frees the keys of dropped series; neither they nor an earlier moment may be read afterwards. Each such series
-    /// then takes eight bytes.
+    /// Frees the keys of the dropped series that have no rows in memory. Neither they nor an earlier moment may be read
+    /// afterwards.
     pub fn free_dropped(&mut self) {
-        let mut keys = Vec::with_capacity(self.keys.len().saturating_sub(self.dropped_bytes));
-        let mut start = 0;
-        self.dropped_bytes = 0;
-        for (id, end) in (0..).zip(&mut self.ends) {
-            let key = &self.keys[start..*end as usize];
-            start = *end as usize;
-            if self.live.contains(id) {
-                keys.extend_from_slice(key);
-            } else if self.dropped.contains(id) {
-                keys.extend_from_slice(key);
-                self.dropped_bytes += key.len();
-            }
-            *end = keys.len() as u64;
-        }
-        self.keys = keys;
+        self.keys.free(&std::mem::take(&mut self.unused));
         self.drop_log = Vec::new();
+
+        // Shrinking hashes every key, and a table that was only half full would soon grow again.
+        if self.slots.len() < self.slots.capacity() / 4 {
+            let rehash = |id: &SeriesId| self.hasher.hash_one(self.keys.get(*id));
+            self.slots.shrink_to_fit(rehash);
+        }
+    }
+
+    /// The estimated memory of the live series, in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.memory.bytes()
+    }
+
+    /// Makes the bytes of this index a part of `total`, and of no other.
+    pub(crate) fn count_in(&mut self, total: Option<SeriesBytes>) {
+        self.memory = Share::new(self.bytes(), total);
     }
 
     /// The number of ids issued so far, including those of dropped series.
     #[must_use]
     pub fn issued_ids(&self) -> usize {
-        self.ends.len()
+        self.keys.count()
     }
 
     /// The number of live series.
@@ -344,18 +349,12 @@ impl SeriesIndex {
     pub fn ranks(&self, series: &SeriesSet) -> Vec<u32> {
         let mut order: Vec<SeriesId> = series.iter().collect();
         order.sort_unstable_by(|a, b| self.key(*a).cmp(self.key(*b)));
-        let mut ranks = vec![0; self.ends.len()];
+        let mut ranks = vec![0; self.issued_ids()];
         for (rank, id) in order.into_iter().enumerate() {
             ranks[id as usize] = rank as u32;
         }
         ranks
     }
-}
-
-fn key_at<'a>(keys: &'a [u8], ends: &[u64], id: SeriesId) -> &'a [u8] {
-    let id = id as usize;
-    let start = if id == 0 { 0 } else { ends[id - 1] as usize };
-    &keys[start..ends[id] as usize]
 }
 
 #[cfg(test)]
@@ -403,12 +402,12 @@ mod key_tests {
         for id in (0..30_000).filter(|id| id % 3 > 0) {
             index.drop_series(id);
         }
-        assert!(index.has_many_dropped());
         let in_memory: SeriesSet = [1, 4].into_iter().collect();
         let others = index.dropped() - &in_memory;
         index.forget_dropped(&others);
         index.free_dropped();
-        assert!(!index.has_many_dropped() && index.keys.len() < 10_002 * 110);
+        let kept = (0..30_000).filter(|id| !index.key(*id).is_empty());
+        assert_eq!((kept.count(), index.has_unused_keys()), (10_002, false));
         for i in (0..30_000).step_by(3).chain([1, 4]) {
             assert_eq!(index.key(i as SeriesId), key(i));
         }

@@ -65,6 +65,7 @@ use crate::memtable::run::SortedRun;
 use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
 use crate::secured::Secured;
+use crate::series::memory::SeriesBytes;
 use crate::summary::SummaryStore;
 use crate::table::Table;
 use crate::table::schema::SchemaLock;
@@ -166,6 +167,8 @@ pub(crate) struct EngineState {
     pub ballast: Ballast,
     pub secured: Secured,
     pub series_bounds: SeriesBounds,
+    /// The schema's count, which can be read here without its lock.
+    pub series_bytes: SeriesBytes,
     pub type_claims: TypeClaims,
     pub source_changes: SourceChanges,
     /// Tables with runs to merge.

@@ -160,20 +160,33 @@ impl Table {
 
     pub(crate) fn mark_dropped(&self) {
         self.dropped.store(true, Ordering::Release);
+        // A reader may hold the table for long, and must not keep the node from taking new series.
+        self.write().series.count_in(None);
     }
 
-    /// Frees the keys of dropped series if they are the majority and no query can still hold their rows. Call it after
-    /// a flush.
-    pub(crate) fn free_dropped_keys(self: &Arc<Self>) {
-        /// The references held by the schema and by the flush.
+    /// Frees the keys of the dropped series that have no rows in memory. Returns false if that must wait, because
+    /// somebody else holds the table and may still read them.
+    pub(crate) fn free_unused_keys(self: &Arc<Self>) -> bool {
+        /// The references held by the schema and by the caller.
         const INTERNAL_REFERENCES: usize = 2;
-        let mut inner = self.write();
         // Queries that acquire the table from now on cannot see the dropped series, so only current holders matter.
         // Once the table is dropped, a query may hold the reference that is counted for the schema.
-        let has_no_reader = Arc::strong_count(self) <= INTERNAL_REFERENCES && !self.is_dropped();
-        if inner.series.has_many_dropped() && has_no_reader {
-            inner.series.free_dropped();
+        let has_reader = || Arc::strong_count(self) > INTERNAL_REFERENCES || self.is_dropped();
+
+        if !self.read().series.has_unused_keys() {
+            return true;
         }
+        // A writer that waits for the lock delays all new readers, so do not ask for it in vain.
+        if has_reader() {
+            return false;
+        }
+
+        let mut inner = self.write();
+        if has_reader() {
+            return false;
+        }
+        inner.series.free_dropped();
+        true
     }
 
     /// Records that expired rows were removed.
@@ -248,14 +261,24 @@ impl TableInner {
         let unpersisted: SeriesSet = unpersisted
             .filter(|id| *id as usize >= self.series.first_unpersisted)
             .collect();
-        let written: SeriesSet = self
-            .unflushed_runs()
-            .flat_map(|run| run.series_rows(Some(&unpersisted)))
-            .map(|series_rows| series_rows.series)
-            .collect();
-        for id in unpersisted - written {
+        for id in self.without_rows_in_memory(unpersisted) {
             self.series.drop_series(id);
         }
+    }
+
+    /// Lets the keys of dropped series be freed, unless they have rows in memory. Those wait for the next flush.
+    pub fn forget_dropped_without_rows(&mut self) {
+        let unused = self.without_rows_in_memory(self.series.dropped().clone());
+        self.series.forget_dropped(&unused);
+    }
+
+    fn without_rows_in_memory(&self, series: SeriesSet) -> SeriesSet {
+        let written: SeriesSet = self
+            .unflushed_runs()
+            .flat_map(|run| run.series_rows(Some(&series)))
+            .map(|series_rows| series_rows.series)
+            .collect();
+        series - written
     }
 
     /// Moves the memtable's runs to `frozen`, which may still hold runs from a failed flush.

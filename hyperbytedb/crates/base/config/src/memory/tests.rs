@@ -86,7 +86,8 @@ fn valid_settings_stay_valid_and_unchanged_on_every_machine() {
 
         let mut expected = configure(settings);
         assert_eq!(derive(u64::MAX >> 20, settings).0, expected);
-        // Only this limit still grows beyond 8 GB.
+        // Only these limits still grow beyond 8 GB.
+        expected.cardinality.series_memory_max_mb = 3668;
         expected.query.footer_cache_mb = 293;
         assert_eq!(derive(7400, settings).0, expected);
     }

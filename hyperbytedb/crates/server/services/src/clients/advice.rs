@@ -393,8 +393,18 @@ fn rejection(
         ),
         RejectionKind::TagValueLimit if protocol == Protocol::Prometheus => limit(
             "a label has reached its limit of values",
-            "Shorten the retention, or give the node more memory: Prometheus's series may exceed this limit until they fill \
-             it. If the configuration sets cardinality.max_tag_values_per_measurement, raise or remove that setting instead.",
+            "Shorten the retention, or raise cardinality.max_tag_values_per_measurement. If you remove that setting, \
+             Prometheus's series have no such limit.",
+        ),
+        RejectionKind::SeriesMemoryLimit if protocol == Protocol::Prometheus => limit(
+            "the node's series have filled their memory",
+            "Shorten the retention, drop metrics with write_relabel_configs in Prometheus, or raise \
+             cardinality.series_memory_max_mb if the machine has memory to spare.",
+        ),
+        RejectionKind::SeriesMemoryLimit => limit(
+            "the node's series have filled their memory",
+            "Find the tag with the most values on the console's Cardinality page, make it a field, and drop its series. Or \
+             raise cardinality.series_memory_max_mb if the machine has memory to spare.",
         ),
         RejectionKind::SeriesLimit => limit(
             "the database has reached its limit of series",

@@ -9,7 +9,7 @@ use super::kind::RecordKind;
 use super::record::TableName;
 use super::{Catalog, CatalogVisitor, split_table_key, truncated_key_error};
 use crate::error::{Result, StorageError};
-use crate::series::load::KeyBatch;
+use crate::series::keys::KeyBatch;
 
 /// A batch is passed on once its keys have this many bytes.
 const BATCH_BYTES: usize = 64 << 10;

@@ -2,6 +2,7 @@
 //! series reads memory and files without any lock, while writes continue.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use points::TimeSpan;
 
@@ -48,6 +49,11 @@ pub(crate) fn remove_unwritten_series(
         }
         let _positions = state.positions.lock();
         remove_series(state, table, &watch.unwritten(batch))?;
+    }
+
+    if !empty.is_empty() {
+        table.write().forget_dropped_without_rows();
+        state.flush.has_unused_keys.store(true, Ordering::Release);
     }
     remove_table_if_empty(state, &table.stored_name)
 }

@@ -33,7 +33,7 @@ use crate::parquet::origin::InputFile;
 use crate::quarantine;
 use crate::rows::Versions;
 use crate::series::SeriesIndex;
-use crate::series::load::KeyBatch;
+use crate::series::keys::KeyBatch;
 use crate::state::EngineState;
 use crate::table::schema::Schema;
 use crate::table::tombstone::DatabaseTombstone;
@@ -193,6 +193,7 @@ fn load_catalog(
         series_count: 0,
         progress,
     };
+    loader.schema.series_bytes = state.series_bytes.clone();
     for database in state.catalog.databases()? {
         let policies = database.policies.iter().map(|policy| policy.created);
         let queries = database.continuous_queries.iter();
@@ -309,9 +310,12 @@ impl CatalogVisitor for CatalogLoader<'_> {
             let loaded = self.series_count;
             self.progress.set(StartupStep::LoadingSeries { loaded });
         });
-        table.write().series = SeriesIndex::load(keys).map_err(|error| {
+        let mut index = SeriesIndex::load(keys).map_err(|error| {
             StorageError::io("cannot load the series in", &self.meta_dir, error)
         })?;
+
+        index.count_in(Some(self.schema.series_bytes.clone()));
+        table.write().series = index;
         Ok(())
     }
 

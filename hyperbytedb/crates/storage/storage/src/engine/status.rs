@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::catalog::CatalogTransaction;
-use crate::engine::{COMMIT_QUEUE_CAPACITY, Engine};
+use crate::engine::{COMMIT_QUEUE_CAPACITY, Engine, SeriesMemory};
 use crate::error::Result;
 use crate::files::SummaryStatus;
 use crate::metrics::BackgroundStats;
@@ -52,6 +52,7 @@ pub struct EngineStatus {
     pub page_cache: PageCacheStatus,
     /// The maximum number of series in a database; 0 = no limit.
     pub series_max: usize,
+    pub series_memory: SeriesMemory,
     pub content_stats: Option<ContentStats>,
 }
 
@@ -131,6 +132,7 @@ impl Engine {
             summary_cache_bytes_max: state.config.summary_cache_bytes,
             page_cache: state.data_files.page_cache().status(),
             series_max: state.config.series_max,
+            series_memory: self.series_memory(),
             content_stats: self.content_stats(),
         }
     }

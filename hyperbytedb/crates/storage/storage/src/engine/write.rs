@@ -58,7 +58,8 @@ pub struct WriteOptions {
     pub reserved: Option<ReservedWrite>,
     /// Makes the points durable before the write returns, regardless of the `sync` setting.
     pub force_sync: bool,
-    /// Leaves the points out of [`Engine::take_writes`], because the scheduler knows what its jobs write.
+    /// Leaves the points out of [`Engine::take_writes`], because the scheduler knows what its jobs write. Their new
+    /// series may exceed [`EngineConfig::series_bytes_max`](crate::EngineConfig::series_bytes_max).
     pub is_job_result: bool,
     /// Fills [`DropCause::rows`](crate::DropCause::rows) in the report.
     pub lists_rejected_rows: bool,
@@ -150,6 +151,8 @@ impl Engine {
             target.use_reserved_version(reserved)?;
         }
         target.widen_integers |= options.widen_integers;
+        // A gap in a roll-up, an alert's state or a migration would go unnoticed, and no client would repeat the points.
+        target.limits_series_memory = !options.is_job_result && target.earlier_version.is_none();
         target.own_totals = options.own_totals;
         target.expected_floats = options.expected_floats;
         if options.ignores_write_window {

@@ -68,9 +68,7 @@ pub(crate) fn commit(
     }
     remove_obsolete_tombstones(state, position, wal_state.purged_below)?;
     drop(positions);
-    for (frozen, _) in written {
-        frozen.table.free_dropped_keys();
-    }
+    state.flush.has_unused_keys.store(true, Ordering::Release);
     if new_series >= RELEASE_MEMORY_SERIES_THRESHOLD {
         state.catalog.release_memory()?;
     }

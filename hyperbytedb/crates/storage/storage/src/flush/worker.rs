@@ -1,5 +1,6 @@
-//! The worker that flushes memtables.
+//! The worker that flushes memtables, and frees the keys of dropped series.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::flush::flush_all;
@@ -34,6 +35,7 @@ pub(crate) fn flush_loop(state: &EngineState) {
         } else {
             flush_if_due(state)
         };
+        free_unused_keys(state);
         drop(job);
 
         if let Err(error) = result {
@@ -42,6 +44,21 @@ pub(crate) fn flush_loop(state: &EngineState) {
             if !request.stop {
                 state.flush.wakeup.wait_for(&mut request, RETRY_DELAY);
             }
+        }
+    }
+}
+
+/// A table that somebody holds is tried again at the next poll. Its next flush would not do, because a measurement whose
+/// series have all ended is never flushed again.
+fn free_unused_keys(state: &EngineState) {
+    let has_unused_keys = &state.flush.has_unused_keys;
+    if !has_unused_keys.swap(false, Ordering::AcqRel) {
+        return;
+    }
+
+    for table in state.tables() {
+        if !table.free_unused_keys() {
+            has_unused_keys.store(true, Ordering::Release);
         }
     }
 }

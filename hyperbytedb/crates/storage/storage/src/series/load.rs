@@ -12,42 +12,15 @@ use compact_str::CompactString;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 
+use crate::series::keys::{KeyBatch, SeriesKeys};
+use crate::series::memory::{TABLE_BYTES, series_bytes};
 use crate::series::tag_index::{Postings, SeriesSet, TagIndex, TagValues};
-use crate::series::{SeriesId, SeriesIndex, key_at, tag_pairs};
+use crate::series::{SeriesId, SeriesIndex, tag_pairs};
 
 /// With fewer series, a second thread takes longer to start than it saves.
 const MIN_PARALLEL_SERIES: SeriesId = if cfg!(test) { 100 } else { 10_000 };
 /// The number of series that are sorted by value before they are added to the values' postings.
 const MAX_PENDING_POSTINGS: usize = if cfg!(test) { 50 } else { 1 << 16 };
-
-/// Some series keys in one buffer.
-#[derive(Debug, Default)]
-pub struct KeyBatch {
-    keys: Vec<u8>,
-    ends: Vec<u64>,
-}
-
-impl KeyBatch {
-    pub fn push(&mut self, key: &[u8]) {
-        self.keys.extend_from_slice(key);
-        self.ends.push(self.keys.len() as u64);
-    }
-
-    #[must_use]
-    pub fn count(&self) -> usize {
-        self.ends.len()
-    }
-
-    /// The length of all keys together.
-    #[must_use]
-    pub fn bytes(&self) -> usize {
-        self.keys.len()
-    }
-
-    fn iter(&self) -> impl Iterator<Item = &[u8]> {
-        (0..self.count()).map(|index| key_at(&self.keys, &self.ends, index as SeriesId))
-    }
-}
 
 impl SeriesIndex {
     /// The index of series that are in the catalog. Their keys must be distinct, and get ids in the given order.
@@ -56,45 +29,48 @@ impl SeriesIndex {
     /// When a thread cannot be started.
     pub fn load(batches: impl Iterator<Item = KeyBatch>) -> std::io::Result<Self> {
         let mut tags = TagIndexBuilder::default();
-        let batches: Vec<KeyBatch> = batches.inspect(|batch| tags.push_batch(batch)).collect();
+        let mut keys = SeriesKeys::default();
+        for batch in batches {
+            tags.push_batch(&batch);
+            batch.iter().for_each(|key| keys.push(key));
+        }
+
         if tags.series_count < MIN_PARALLEL_SERIES {
-            let tags = tags.finish();
-            return Ok(Self {
-                tags,
-                ..Self::without_tags(batches)
-            });
+            return Ok(Self::without_tags(keys).with_tags(tags.finish()));
         }
         std::thread::scope(|scope| {
             let thread = std::thread::Builder::new().spawn_scoped(scope, || tags.finish())?;
-            let index = Self::without_tags(batches);
+            let index = Self::without_tags(keys);
             let tags = thread.join().unwrap_or_else(|panic| resume_unwind(panic));
-            Ok(Self { tags, ..index })
+            Ok(index.with_tags(tags))
         })
     }
 
-    fn without_tags(batches: Vec<KeyBatch>) -> Self {
-        let mut index = Self::default();
-        let count: usize = batches.iter().map(KeyBatch::count).sum();
-        // With room for new series, so that the first of them does not copy everything. Unused pages take no memory.
-        let with_room = |len: usize| len + len / 2;
-        index
-            .keys
-            .reserve_exact(with_room(batches.iter().map(KeyBatch::bytes).sum()));
-        index.ends.reserve_exact(with_room(count));
-        for batch in batches {
-            let start = index.keys.len() as u64;
-            index.keys.extend_from_slice(&batch.keys);
-            index.ends.extend(batch.ends.iter().map(|end| start + end));
-        }
+    fn without_tags(keys: SeriesKeys) -> Self {
+        let count = keys.count();
+        let mut index = Self {
+            keys,
+            slots: HashTable::with_capacity(count),
+            first_unpersisted: count,
+            ..Self::default()
+        };
+
         let ids = 0..count as SeriesId;
-        let hash = |id: &SeriesId| index.hasher.hash_one(key_at(&index.keys, &index.ends, *id));
-        index.slots = HashTable::with_capacity(count);
+        let hash = |id: &SeriesId| index.hasher.hash_one(index.keys.get(*id));
         for id in ids.clone() {
             index.slots.insert_unique(hash(&id), id, hash);
+            index.memory.add(series_bytes(index.keys.get(id)));
         }
         index.live.extend(ids);
-        index.first_unpersisted = count;
         index
+    }
+
+    fn with_tags(mut self, tags: TagIndex) -> Self {
+        if !self.is_empty() {
+            self.memory.add(TABLE_BYTES + tags.count_bytes());
+        }
+        self.tags = tags;
+        self
     }
 }
 

@@ -7,6 +7,7 @@ use std::ops::Bound;
 use compact_str::CompactString;
 use roaring::RoaringBitmap;
 
+use crate::series::memory::{POSTING_BYTES, POSTING_LIST_BYTES, tag_key_bytes, tag_value_bytes};
 use crate::series::{SeriesId, tag_pairs};
 
 /// A set of series ids of one measurement.
@@ -75,31 +76,48 @@ pub fn collect_series(mut ids: Vec<SeriesId>) -> SeriesSet {
 }
 
 impl TagIndex {
-    /// Adds a series by its key.
-    pub fn insert(&mut self, id: SeriesId, key: &[u8]) {
+    /// Adds a series by its key, and returns the bytes that this takes.
+    pub fn insert(&mut self, id: SeriesId, key: &[u8]) -> usize {
+        let mut bytes = 0;
         for (tag, value) in tag_pairs(key) {
             match self.keys.get_mut(&*tag) {
-                Some(values) => values.insert(&value, id),
+                Some(values) => bytes += values.insert(&value, id),
                 None => {
                     let mut values = TagValues::default();
-                    values.insert(&value, id);
+                    bytes += tag_key_bytes(&tag) + values.insert(&value, id);
                     self.keys.insert(tag.into(), values);
                 }
             }
         }
+        bytes
     }
 
-    /// Removes a series.
-    pub fn remove(&mut self, id: SeriesId, key: &[u8]) {
+    /// Removes a series, and returns the bytes that this frees.
+    pub fn remove(&mut self, id: SeriesId, key: &[u8]) -> usize {
+        let mut bytes = 0;
         for (tag, value) in tag_pairs(key) {
             let Some(values) = self.keys.get_mut(&*tag) else {
                 continue;
             };
-            values.remove(&value, id);
+            bytes += values.remove(&value, id);
             if values.values.is_empty() {
+                bytes += tag_key_bytes(&tag);
                 self.keys.remove(&*tag);
             }
         }
+        bytes
+    }
+
+    /// The sum of what insertions and removals have returned. It visits every value.
+    pub(super) fn count_bytes(&self) -> usize {
+        let mut bytes = 0;
+        for (tag, values) in self.keys() {
+            bytes += tag_key_bytes(tag) + values.series.len() as usize * POSTING_BYTES;
+            for (value, postings) in values.iter() {
+                bytes += tag_value_bytes(value) + postings.list_bytes();
+            }
+        }
+        bytes
     }
 
     /// Tag keys, sorted, with their values.
@@ -138,29 +156,39 @@ impl TagValues {
         Self { values, series }
     }
 
-    fn insert(&mut self, value: &str, id: SeriesId) {
-        self.series.insert(id);
+    /// Returns the bytes that the series takes here.
+    fn insert(&mut self, value: &str, id: SeriesId) -> usize {
+        let posting_bytes = usize::from(self.series.insert(id)) * POSTING_BYTES;
+        let add_to = |postings: &mut Postings| {
+            let before = postings.list_bytes();
+            postings.insert(id);
+            posting_bytes + postings.list_bytes() - before
+        };
+
         if value.len() > size_of::<CompactString>()
             && let Some(postings) = self.values.get_mut(value)
         {
-            postings.insert(id);
-            return;
+            return add_to(postings);
         }
         match self.values.entry(CompactString::new(value)) {
-            Entry::Occupied(mut postings) => postings.get_mut().insert(id),
+            Entry::Occupied(mut postings) => add_to(postings.get_mut()),
             Entry::Vacant(entry) => {
                 entry.insert(Postings::One(id));
+                posting_bytes + tag_value_bytes(value)
             }
         }
     }
 
-    fn remove(&mut self, value: &str, id: SeriesId) {
-        self.series.remove(id);
+    /// Returns the bytes that are freed.
+    fn remove(&mut self, value: &str, id: SeriesId) -> usize {
+        let mut bytes = usize::from(self.series.remove(id)) * POSTING_BYTES;
         if let Some(postings) = self.values.get_mut(value)
             && postings.remove(id)
         {
+            bytes += tag_value_bytes(value) + postings.list_bytes();
             self.values.remove(value);
         }
+        bytes
     }
 
     /// All series that have the tag.
@@ -200,6 +228,13 @@ impl TagValues {
 }
 
 impl Postings {
+    fn list_bytes(&self) -> usize {
+        match self {
+            Postings::One(_) => 0,
+            Postings::Many(_) => POSTING_LIST_BYTES,
+        }
+    }
+
     /// Adds series, which is fastest if they are ascending.
     pub(super) fn extend(&mut self, mut ids: impl Iterator<Item = SeriesId>) {
         loop {

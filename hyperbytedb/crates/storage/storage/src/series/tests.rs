@@ -9,7 +9,7 @@ use regex::Regex;
 
 use crate::series::budget::IndexBudget;
 use crate::series::filter::{SeriesFilter, ValuePattern};
-use crate::series::load::KeyBatch;
+use crate::series::keys::KeyBatch;
 use crate::series::select::SeriesSource;
 use crate::series::tag_index::{SeriesSet, collect_series};
 use crate::series::witness::{TagListing, WitnessSearch, max_search_steps};
@@ -210,6 +210,18 @@ proptest! {
     }
 
     #[test]
+    fn index_counts_no_bytes_once_all_its_series_are_dropped(steps in steps()) {
+        let (mut index, _) = apply_steps(&steps);
+        prop_assert_eq!(index.bytes() == 0, index.is_empty());
+
+        for id in index.live().clone() {
+            index.drop_series(id);
+        }
+
+        prop_assert_eq!(index.bytes(), 0);
+    }
+
+    #[test]
     fn loaded_index_equals_one_that_was_built_series_by_series(
         steps in steps(),
         is_sorted: bool,
@@ -231,6 +243,7 @@ proptest! {
         }
         prop_assert_eq!(loaded.first_unpersisted, keys.len());
         prop_assert_eq!(loaded.live(), inserted.live());
+        prop_assert_eq!(loaded.bytes(), inserted.bytes());
         prop_assert_eq!(tag_index_contents(&loaded), tag_index_contents(&inserted));
         for (_, tags) in steps {
             let key = encode_key(&TagSet(tags.into_iter().collect()));

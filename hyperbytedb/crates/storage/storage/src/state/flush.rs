@@ -40,6 +40,8 @@ pub(crate) struct FlushState {
     /// Set if the next flush must not be postponed: the tombstone of a delete or a drop waits for it, or it writes
     /// replayed points, whose age is unknown.
     pub is_awaited: AtomicBool,
+    /// Set if a table may have keys of dropped series that the flush thread can free.
+    pub has_unused_keys: AtomicBool,
     pub request: Mutex<FlushRequest>,
     pub wakeup: Condvar,
     /// The last time a delete requested a flush.

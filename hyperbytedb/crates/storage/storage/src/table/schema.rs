@@ -19,6 +19,7 @@ use crate::catalog::record::{
     MeasurementScope, PolicyName, SeriesPredicate, TableName, TombstoneKind, User,
 };
 use crate::error::{MigrationError, Result, StorageError};
+use crate::series::memory::SeriesBytes;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -40,6 +41,8 @@ pub struct Schema {
     pub last_runs: BTreeMap<(String, String), i64>,
     /// Keyed by the stored names of the database, the measurement and the policy, in that order.
     tables: HashMap<String, BTreeMap<String, BTreeMap<String, Arc<Table>>>>,
+    /// The memory of the series of all `tables`.
+    pub(crate) series_bytes: SeriesBytes,
     /// Keyed by the stored name of the database.
     tombstones: HashMap<String, Vec<Arc<DatabaseTombstone>>>,
     /// The time of the last rename to or from each name.
@@ -344,6 +347,10 @@ impl Schema {
             return table.clone();
         }
         let table = Arc::new(Table::new(stored_name.clone()));
+        table
+            .write()
+            .series
+            .count_in(Some(self.series_bytes.clone()));
         if let Some(database) = self.stored_database(&stored_name.database) {
             table.sync_with_database(database);
         }

@@ -1,8 +1,8 @@
 //! The steps between a request and its commit: decides which points of a batch are accepted, and prepares their rows.
 //!
-//! Points that are expired, exceed a limit on measurements, series or tag values, or conflict with a field's type in
-//! their shard group are rejected and reported as a partial write. The others are accepted. All of this happens before
-//! anything is written to disk.
+//! Points that are expired, exceed a limit on measurements, series, their memory or tag values, or conflict with a
+//! field's type in their shard group are rejected and reported as a partial write. The others are accepted. All of this
+//! happens before anything is written to disk.
 //!
 //! In a cluster, every WAL entry must fit into one message between nodes. A large batch is therefore split into several
 //! entries, which are committed together.

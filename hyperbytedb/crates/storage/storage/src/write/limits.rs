@@ -1,39 +1,41 @@
-//! Limits for the number of series and tag values, and for the length of strings. Points of existing series are always
-//! accepted.
+//! Limits for the number and the memory of series, for the number of tag values, and for the length of strings. Points
+//! of existing series are always accepted.
 //!
 //! Prometheus' series get new tag values with every pod, and would reach the limit of tag values within weeks. They may
-//! therefore exceed it, but only while the node has the memory for more series.
+//! therefore exceed it, so that the memory is their limit.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use points::special::NAME_TAG;
 use points::{Batch, Table as PointTable, TagSet, Values};
 
-use crate::series::encode_key;
+use crate::series::memory::{
+    POSTING_BYTES, TABLE_BYTES, series_bytes, tag_key_bytes, tag_value_bytes,
+};
+use crate::series::{SeriesIndex, push_key};
 use crate::state::EngineState;
+use crate::table::Table;
 use crate::table::schema::Schema;
 use crate::table::series_bounds::SeriesBounds;
-use crate::table::{Table, TableInner};
 use crate::write::target::WriteTarget;
 use crate::write::validate::{RejectedPoints, RejectionKind, remove_unused_series};
 
+/// A batch is not searched for new series if each of its series could take this many bytes. Larger series may exceed
+/// the limit of memory by one batch.
+const LARGE_SERIES_BYTES: usize = 4096;
+
 /// The limits; 0 = no limit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct CardinalityLimits {
     /// The limit for one database, over all its policies.
     pub max_series: usize,
     /// The limit for one tag key of a measurement.
     pub max_tag_values: usize,
-    /// See [`EngineConfig::exempt_series_max`](crate::EngineConfig::exempt_series_max).
-    pub max_exempt_series: usize,
-}
-
-impl CardinalityLimits {
-    /// Returns true if a series may exceed the limit of tag values, unless the node has too many series.
-    fn may_exempt(self, tags: &TagSet) -> bool {
-        self.max_exempt_series > 0 && tags.get(NAME_TAG).is_some()
-    }
+    /// See [`EngineConfig::exempts_metrics`](crate::EngineConfig::exempts_metrics).
+    pub exempts_metrics: bool,
+    /// The limit for the memory of the series of all databases.
+    pub max_series_bytes: usize,
 }
 
 /// Rejects points of new measurements beyond the limit of a database.
@@ -121,7 +123,7 @@ pub(crate) fn reject_long_strings(limit: usize, batch: &mut Batch, rejected: &mu
     }
 }
 
-/// Rejects points of new series beyond the limit of a database.
+/// Rejects points of new series beyond the limits.
 pub(crate) fn reject_excess_series(
     state: &EngineState,
     target: &WriteTarget,
@@ -131,9 +133,14 @@ pub(crate) fn reject_excess_series(
     let limits = CardinalityLimits {
         max_series: state.config.series_max,
         max_tag_values: state.config.tag_values_max,
-        max_exempt_series: state.config.exempt_series_max,
+        exempts_metrics: state.config.exempts_metrics,
+        max_series_bytes: if target.limits_series_memory {
+            state.config.series_bytes_max
+        } else {
+            0
+        },
     };
-    if limits.max_series == 0 && limits.max_tag_values == 0 {
+    if limits.max_series == 0 && limits.max_tag_values == 0 && limits.max_series_bytes == 0 {
         return;
     }
 
@@ -150,8 +157,8 @@ pub(crate) fn reject_excess_series(
     );
 }
 
-/// Rejects points of a batch that would exceed the limit of series or tag values, with InfluxDB's messages. Concurrent
-/// writes do not see each other's new series, so together they may exceed the limits.
+/// Rejects points of a batch that would exceed a limit. Concurrent writes do not see each other's new series, so together
+/// they may exceed the limits.
 fn enforce_cardinality_limits<'a>(
     schema: &Schema,
     limits: CardinalityLimits,
@@ -161,50 +168,38 @@ fn enforce_cardinality_limits<'a>(
     batch: &mut Batch,
     rejected: &mut RejectedPoints,
 ) {
-    let batch_series = batch.tables.iter().map(|part| part.series.len()).sum();
+    let batch_series: usize = batch.tables.iter().map(|part| part.series.len()).sum();
     let needs_series_check = limits.max_series > 0
         && !bounds.has_capacity(schema, database, batch_series, limits.max_series);
 
-    let mut additions = BatchAdditions {
-        limits,
-        series_count: if needs_series_check {
-            Some(schema.series_count(database))
-        } else {
-            None
-        },
-        node_series_count: None,
-        keys: HashSet::new(),
-        values: BTreeMap::new(),
+    let used_bytes = schema.series_bytes.get();
+    let needs_memory_check = limits.max_series_bytes > 0
+        && used_bytes + batch_series * LARGE_SERIES_BYTES > limits.max_series_bytes;
+
+    let mut totals = Totals {
+        series_count: needs_series_check.then(|| schema.series_count(database)),
+        series_bytes: used_bytes,
     };
+    let mut additions: HashMap<String, TableAdditions> = HashMap::new();
 
     for (position, part) in batch.tables.iter_mut().enumerate() {
         let table = find_table(&part.measurement);
         let existing_count = table.map_or(0, |table| table.read().series.len());
         let within_tag_limit =
             limits.max_tag_values == 0 || existing_count + batch_series <= limits.max_tag_values;
-        if within_tag_limit && !needs_series_check {
+        if within_tag_limit && !needs_series_check && !needs_memory_check {
             continue;
         }
 
-        let mut rejections = additions.check_table(table, part);
-        let may_be_exempt = |(rejection, tags): (&Option<ExceededLimit>, &TagSet)| {
-            rejection
-                .as_ref()
-                .is_some_and(|limit| limit.kind == RejectionKind::TagValueLimit)
-                && limits.may_exempt(tags)
+        let added = additions.entry(part.measurement.clone()).or_default();
+        let mut check = |index: &SeriesIndex| added.check_all(limits, &mut totals, index, part);
+        let rejections = match table {
+            Some(table) => table.with_series(check),
+            None => check(&SeriesIndex::default()),
         };
-        if additions.node_series_count.is_none()
-            && rejections.iter().zip(&part.series).any(may_be_exempt)
-        {
-            // Counting locks every table in turn, so it waits until it matters, and until this table is unlocked.
-            let databases = schema.databases.keys();
-            additions.node_series_count =
-                Some(databases.map(|name| schema.series_count(name)).sum());
-            rejections = additions.check_table(table, part);
-        }
 
         if rejections.iter().any(Option::is_some) {
-            remove_rejected_series(position, part, &rejections, rejected);
+            remove_rejected_series(limits, position, part, &rejections, rejected);
         }
     }
 
@@ -212,130 +207,174 @@ fn enforce_cardinality_limits<'a>(
 }
 
 /// The reason why a new series is rejected.
-struct ExceededLimit {
-    kind: RejectionKind,
-    reason: String,
+#[derive(Clone, Copy)]
+enum ExceededLimit {
+    /// The tag at `position` in the series already has `count` values.
+    TagValues {
+        position: usize,
+        count: usize,
+    },
+    Series,
+    SeriesMemory,
 }
 
-/// The series and tag values that a batch adds.
-struct BatchAdditions {
-    limits: CardinalityLimits,
-    /// The number of series in the database, including those that the batch adds; `None` if all are known to fit.
-    series_count: Option<usize>,
-    /// The number of series in all databases, without those in `keys`; `None` until an exemption depends on it.
-    node_series_count: Option<usize>,
-    keys: HashSet<(String, Vec<u8>)>,
-    /// The values that are not stored yet, by measurement and tag key.
-    values: BTreeMap<(String, String), HashSet<String>>,
-}
-
-impl BatchAdditions {
-    /// The result of [`Self::check_series`] for each series of `part`. A second call counts no series again.
-    fn check_table(
-        &mut self,
-        table: Option<&Arc<Table>>,
-        part: &PointTable,
-    ) -> Vec<Option<ExceededLimit>> {
-        let mut check = |inner: &TableInner| {
-            part.series
-                .iter()
-                .map(|tags| self.check_series(inner, &part.measurement, tags))
-                .collect()
-        };
-        match table {
-            Some(table) => check(&table.read()),
-            None => check(&TableInner::default()),
+impl ExceededLimit {
+    fn kind(self) -> RejectionKind {
+        match self {
+            Self::TagValues { .. } => RejectionKind::TagValueLimit,
+            Self::Series => RejectionKind::SeriesLimit,
+            Self::SeriesMemory => RejectionKind::SeriesMemoryLimit,
         }
     }
 
-    /// Returns the reason for rejecting a series, or `None` if it is accepted. An accepted new series is counted.
-    fn check_series(
+    /// InfluxDB's message, if it has this limit.
+    fn reason(self, limits: CardinalityLimits, measurement: &str, tags: &TagSet) -> String {
+        match self {
+            Self::TagValues { position, count } => {
+                let (tag, value) = &tags.0[position];
+                format!(
+                    "max-values-per-tag limit exceeded ({count}/{}): measurement={measurement:?} tag={tag:?} value={value:?}",
+                    limits.max_tag_values
+                )
+            }
+            Self::Series => format!(
+                "max-series-per-database limit exceeded: ({})",
+                limits.max_series
+            ),
+            Self::SeriesMemory => format!(
+                "series memory limit exceeded ({} MiB): measurement={measurement:?}: the node takes no new series. Drop series \
+                 or shorten their retention (/health names the largest measurements), or raise \
+                 cardinality.series_memory_max_mb if the machine has memory to spare",
+                limits.max_series_bytes >> 20
+            ),
+        }
+    }
+}
+
+/// What the limits are compared with, including the series that the batch has added so far.
+struct Totals {
+    /// The number of series in the database; `None` if all series of the batch are known to fit.
+    series_count: Option<usize>,
+    series_bytes: usize,
+}
+
+/// The series and tag values that a batch adds to one table.
+#[derive(Default)]
+struct TableAdditions {
+    keys: HashSet<Vec<u8>>,
+    /// The values that are not stored yet, by tag key.
+    values: BTreeMap<String, HashSet<String>>,
+}
+
+impl TableAdditions {
+    /// Returns the reason for rejecting each series of `part`, or `None` if it is accepted. Counts the new ones that are.
+    fn check_all(
         &mut self,
-        inner: &TableInner,
-        measurement: &str,
+        limits: CardinalityLimits,
+        totals: &mut Totals,
+        index: &SeriesIndex,
+        part: &PointTable,
+    ) -> Vec<Option<ExceededLimit>> {
+        let mut key = Vec::new();
+        let check = |tags: &TagSet| {
+            key.clear();
+            push_key(&mut key, tags);
+            if index.find(&key).is_some() || self.keys.contains(&key) {
+                return None;
+            }
+
+            let exceeded = self.exceeded_limit(limits, totals, index, tags);
+            if exceeded.is_none() {
+                totals.series_count = totals.series_count.map(|count| count + 1);
+                totals.series_bytes += self.add(index, &key, tags);
+            }
+            exceeded
+        };
+        part.series.iter().map(check).collect()
+    }
+
+    fn exceeded_limit(
+        &self,
+        limits: CardinalityLimits,
+        totals: &Totals,
+        index: &SeriesIndex,
         tags: &TagSet,
     ) -> Option<ExceededLimit> {
-        let key = encode_key(tags);
-        if inner.series.find(&key).is_some() {
-            return None;
+        if let Some(exceeded) = self.check_tag_values(limits, index, tags) {
+            return Some(exceeded);
         }
-        let key = (measurement.to_string(), key);
-        if self.keys.contains(&key) {
-            return None;
+        if totals
+            .series_count
+            .is_some_and(|count| count >= limits.max_series)
+        {
+            return Some(ExceededLimit::Series);
         }
-        if let Some(reason) = self.check_tag_values(inner, measurement, tags) {
-            return Some(ExceededLimit {
-                kind: RejectionKind::TagValueLimit,
-                reason,
-            });
-        }
-        if let Some(series_count) = &mut self.series_count {
-            if *series_count >= self.limits.max_series {
-                return Some(ExceededLimit {
-                    kind: RejectionKind::SeriesLimit,
-                    reason: format!(
-                        "max-series-per-database limit exceeded: ({})",
-                        self.limits.max_series
-                    ),
-                });
-            }
-            *series_count += 1;
-        }
-        let is_new = |(tag, value): &&(String, String)| {
-            let stored = inner.series.tag_index().values(tag);
-            stored.is_none_or(|values| values.get(value).is_none())
-        };
-        for (tag, value) in tags.0.iter().filter(is_new) {
-            let values = self.values.entry((measurement.to_string(), tag.clone()));
-            values.or_default().insert(value.clone());
-        }
-        self.keys.insert(key);
-        None
+
+        let is_full = limits.max_series_bytes > 0 && totals.series_bytes >= limits.max_series_bytes;
+        is_full.then_some(ExceededLimit::SeriesMemory)
     }
 
     fn check_tag_values(
         &self,
-        inner: &TableInner,
-        measurement: &str,
+        limits: CardinalityLimits,
+        index: &SeriesIndex,
         tags: &TagSet,
-    ) -> Option<String> {
-        let limit = self.limits.max_tag_values;
-        let max_series = self.limits.max_exempt_series;
-        let may_exempt = self.limits.may_exempt(tags);
-        let has_room = self
-            .node_series_count
-            .is_some_and(|count| count + self.keys.len() < max_series);
-        if limit == 0 || may_exempt && has_room {
+    ) -> Option<ExceededLimit> {
+        if limits.max_tag_values == 0 || limits.exempts_metrics && tags.get(NAME_TAG).is_some() {
             return None;
         }
 
-        let reason = tags.0.iter().find_map(|(tag, value)| {
-            let stored = inner.series.tag_index().values(tag);
-            let added = self.values.get(&(measurement.to_string(), tag.clone()));
-            let exists = stored.is_some_and(|values| values.get(value).is_some())
-                || added.is_some_and(|values| values.contains(value));
-            if exists {
-                return None;
-            }
-            let count = stored.map_or(0, |values| values.len()) + added.map_or(0, HashSet::len);
-            (count >= limit).then(|| {
-                format!(
-                    "max-values-per-tag limit exceeded ({count}/{limit}): measurement={measurement:?} tag={tag:?} value={value:?}"
-                )
+        tags.0
+            .iter()
+            .enumerate()
+            .find_map(|(position, (tag, value))| {
+                let count = self.value_count(index, tag);
+                (count >= limits.max_tag_values && !self.has_value(index, tag, value))
+                    .then_some(ExceededLimit::TagValues { position, count })
             })
-        })?;
-        if !may_exempt {
-            return Some(reason);
+    }
+
+    /// Notes a new series, and returns about the bytes that the index will count for it.
+    fn add(&mut self, index: &SeriesIndex, key: &[u8], tags: &TagSet) -> usize {
+        let mut bytes = series_bytes(key) + tags.0.len() * POSTING_BYTES;
+        if index.is_empty() && self.keys.is_empty() {
+            bytes += TABLE_BYTES;
         }
-        Some(format!(
-            "{reason}; Prometheus's series may exceed this limit only until the node has {max_series} series, which fill its \
-             memory: shorten the retention, or give the node more memory"
-        ))
+        self.keys.insert(key.to_vec());
+
+        for (tag, value) in &tags.0 {
+            if self.has_value(index, tag, value) {
+                continue;
+            }
+            if self.value_count(index, tag) == 0 {
+                bytes += tag_key_bytes(tag);
+            }
+            bytes += tag_value_bytes(value);
+            self.values
+                .entry(tag.clone())
+                .or_default()
+                .insert(value.clone());
+        }
+        bytes
+    }
+
+    fn has_value(&self, index: &SeriesIndex, tag: &str, value: &str) -> bool {
+        let stored = index.tag_index().values(tag);
+        stored.is_some_and(|values| values.get(value).is_some())
+            || self
+                .values
+                .get(tag)
+                .is_some_and(|values| values.contains(value))
+    }
+
+    fn value_count(&self, index: &SeriesIndex, tag: &str) -> usize {
+        index.value_count(tag) + self.values.get(tag).map_or(0, HashSet::len)
     }
 }
 
 /// Removes rejected series and their points.
 fn remove_rejected_series(
+    limits: CardinalityLimits,
     position: usize,
     part: &mut PointTable,
     rejections: &[Option<ExceededLimit>],
@@ -343,12 +382,15 @@ fn remove_rejected_series(
 ) {
     let mut keep = Vec::with_capacity(part.series_indexes.len());
     for (row, series) in part.series_indexes.iter().enumerate() {
-        let rejection = &rejections[*series as usize];
-        if let Some(limit) = rejection {
-            rejected.add(limit.kind, || limit.reason.clone(), 1);
-            rejected.numbers.reject_row(position, row, limit.kind, None);
+        let series = *series as usize;
+        if let Some(limit) = rejections[series] {
+            let reason = || limit.reason(limits, &part.measurement, &part.series[series]);
+            rejected.add(limit.kind(), reason, 1);
+            rejected
+                .numbers
+                .reject_row(position, row, limit.kind(), None);
         }
-        keep.push(rejection.is_none());
+        keep.push(rejections[series].is_none());
     }
 
     rejected.numbers.retain_rows(position, part, &keep);
@@ -375,7 +417,7 @@ mod tests {
         let limits = CardinalityLimits {
             max_series,
             max_tag_values,
-            max_exempt_series: 0,
+            ..CardinalityLimits::default()
         };
         enforce_cardinality_limits(
             &Schema::default(),

@@ -47,6 +47,8 @@ pub(crate) struct WriteTarget {
     pub expected_floats: Option<Arc<FloatFields>>,
     /// The version of the rows, if a migration copies them, or if it was reserved.
     pub earlier_version: Option<Version>,
+    /// Whether new series are rejected once the series have filled their memory.
+    pub limits_series_memory: bool,
     /// The time of the write, which decides whether old names are still forwarded and which points have expired.
     pub now_ns: i64,
 }
@@ -205,6 +207,7 @@ impl WriteTarget {
             own_totals: None,
             expected_floats: None,
             earlier_version: None,
+            limits_series_memory: false,
             now_ns,
         })
     }

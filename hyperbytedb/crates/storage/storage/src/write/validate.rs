@@ -24,6 +24,8 @@ pub enum RejectionKind {
     MeasurementLimit,
     SeriesLimit,
     TagValueLimit,
+    /// The series of all databases have filled their memory.
+    SeriesMemoryLimit,
 }
 
 /// The points of a write that one rule has rejected, and the reason for the first of them.

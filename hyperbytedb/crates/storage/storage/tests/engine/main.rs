@@ -57,6 +57,7 @@ mod restarts;
 mod retention;
 mod schema_simulation;
 mod secrets;
+mod series_memory;
 mod small_tables;
 mod sparse;
 mod startup;

@@ -57,6 +57,8 @@ pub(super) mod names {
     pub const SERIES: &str = "hyperbytedb_series";
     pub const LARGEST_DATABASE_SERIES: &str = "hyperbytedb_series_of_one_database";
     pub const SERIES_MAX: &str = "hyperbytedb_series_of_one_database_limit";
+    pub const SERIES_BYTES: &str = "hyperbytedb_series_memory_bytes";
+    pub const SERIES_BYTES_MAX: &str = "hyperbytedb_series_memory_limit_bytes";
     pub const TOMBSTONES: &str = "hyperbytedb_tombstones";
     pub const TOMBSTONE_FILES: &str = "hyperbytedb_tombstone_files";
     pub const TOMBSTONE_BYTES: &str = "hyperbytedb_tombstone_file_bytes";
@@ -301,6 +303,11 @@ fn update_engine_metrics(status: &EngineStatus) {
     set_gauge(names::FILES_ORPHANED, status.orphaned_files as u64);
     set_gauge(names::CLOCK_SUSPECT, u64::from(status.clock_suspect));
     set_gauge(names::SERIES_MAX, status.series_max as u64);
+    set_gauge(names::SERIES_BYTES, status.series_memory.bytes as u64);
+    set_gauge(
+        names::SERIES_BYTES_MAX,
+        status.series_memory.bytes_max as u64,
+    );
 
     set_gauge(names::FOOTERS, status.cached_footers as u64);
     set_gauge(names::FOOTER_BYTES_MAX, status.footer_bytes_max as u64);

@@ -425,6 +425,14 @@ const METRICS: &[Metric] = &[
         "Maximum number of series in a database (`cardinality.max_series_per_database`). 0 = no limit.",
     ),
     gauge(
+        names::SERIES_BYTES,
+        "Estimated memory of the series of all databases in bytes.",
+    ),
+    gauge(
+        names::SERIES_BYTES_MAX,
+        "Memory of the series at which new ones are rejected (`cardinality.series_memory_max_mb`). 0 = no limit.",
+    ),
+    gauge(
         names::TOMBSTONES,
         "Number of tombstones. Each one records a delete whose points queries still have to filter out.",
     ),

@@ -24,7 +24,7 @@ use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
 use crate::ids::{CatalogId, WalId};
 use crate::kv::{is_mixed, use_newest_manifest};
-use crate::series::load::KeyBatch;
+use crate::series::keys::KeyBatch;
 use crate::table::tombstone::DatabaseTombstone;
 use crate::wal::WalSurvey;
 
