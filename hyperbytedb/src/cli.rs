@@ -435,6 +435,13 @@ mod tests {
         assert!(checked > 20, "only {checked} options take a URL");
     }
 
+    /// The contributor's shell may have set `HYPERBYTEDB_URL`.
+    fn without_variables(command: clap::Command) -> clap::Command {
+        command
+            .mut_args(|argument| argument.env(None))
+            .mut_subcommands(without_variables)
+    }
+
     #[test]
     fn config_file_supplies_the_url_unless_given_and_always_the_certificate() {
         let file = tempfile::NamedTempFile::new().unwrap();
@@ -452,10 +459,11 @@ mod tests {
         ];
         for (line, expected) in cases {
             let words = || std::iter::once("hyperbytedb").chain(line.split(' '));
-            let matches = Arguments::command().get_matches_from(words());
+            let command = || without_variables(Arguments::command());
+            let matches = command().get_matches_from(words());
             let found = defaults::find(&matches, Some(file.path())).unwrap();
             assert_eq!(found.len(), expected.len(), "{line}");
-            let matches = defaults::apply(Arguments::command(), &found).get_matches_from(words());
+            let matches = defaults::apply(command(), &found).get_matches_from(words());
             let (_, command) = matches.subcommand().unwrap();
             for (id, value) in expected {
                 assert_eq!(

@@ -45,6 +45,13 @@ fn slip_in_a_time_deletes_nothing_is_logged_and_names_the_spelling_that_was_mean
     for (comparison, slip, meant, remaining) in [
         ("time >=", "1600000008", "1600000008s", 8),
         ("time >=", "1600000008000", "1600000008000ms", 8),
+        ("time >=", "1600000008ms", "'1970-01-19T12:26:40.008Z'", 0),
+        ("time >", "-3600", "now() - 1h", 10),
+        ("time >", "-1d - 1h", "now() - 1h", 10),
+        ("time >", "30m", "now() - 1h", 10),
+        ("time >", "20260922120000", "now() - 1h", 10),
+        ("time < now() -", "30 * 86400", "2592000s", 0),
+        ("time < now() -", "2592000000", "2592000000ms", 0),
         ("time >", "-1h", "now() - 1h", 10),
         ("time >", "2026-09-22", "'2026-09-22'", 10),
         ("time < now() -", "9000", "9000d", 10),
@@ -85,6 +92,8 @@ fn small_times_are_accepted_where_they_are_no_slip_or_reach_only_1970() {
     for condition in [
         "time > 1",
         "time < now() - 86400000000000",
+        "time < now() - 60000000000",
+        "time > '1970-01-02'",
         "1 = 1",
         "'1' = '1'",
     ] {
@@ -145,6 +154,36 @@ fn delete_of_all_hosts_but_one_spares_measurements_and_roll_ups_without_hosts() 
 
     delete(client, "DELETE FROM autogen.m WHERE host != 'h1'");
     assert_eq!(counts(), [5, 1, 1]);
+
+    // The advice keeps the meaning of the other comparisons, and of a search for series without the tag.
+    client.write("d", "m v=1 1");
+    for (statement, expected) in [
+        ("DELETE FROM m WHERE host = ''", [5, 1, 1]),
+        ("DELETE WHERE host != 'h1' OR city = 'Oslo'", [5, 1, 0]),
+    ] {
+        let error = client.query_error("d", statement);
+        delete(client, advice::find(&error, "DELETE"));
+        assert_eq!(counts(), expected, "{error}");
+    }
+}
+
+#[test]
+fn series_that_a_delete_has_emptied_cause_no_refusal_of_the_next_one() {
+    let sandbox = Sandbox::new().with_variable("HYPERBYTEDB_TEST_WORKER_DELAY_MS", "500");
+    let node = start(&sandbox);
+    let client = node.client();
+    client.write("d", "weather,city=Oslo v=1 1\ngone v=1 1");
+
+    delete(
+        client,
+        "DELETE FROM gone WHERE time < 2; DELETE FROM gone WHERE v > 1",
+    );
+    delete(
+        client,
+        "DELETE FROM weather WHERE city = 'Oslo'; DROP SERIES WHERE host != 'h1'",
+    );
+
+    assert_eq!(count(client, "m"), 5);
 }
 
 const OLD: &str = "WHERE time < now() - 30d";
@@ -152,10 +191,10 @@ const OLD: &str = "WHERE time < now() - 30d";
 fn assert_roll_up_is_deleted_only_if_it_is_named(client: &Client) {
     let counts = || ["m", "archive.m"].map(|source| count(client, source));
 
-    for sources in ["FROM m", "FROM /m/", ""] {
+    for (sources, lower_bound) in [("FROM m", ""), ("FROM /m/", "AND time > 0"), ("", "")] {
         write_points(client);
         write_to_archive(client, "m,host=h0");
-        let error = client.query_error("d", &format!("DELETE {sources} {OLD}"));
+        let error = client.query_error("d", &format!("DELETE {sources} {OLD} {lower_bound}"));
         assert_eq!(counts(), [10, 1], "{error}");
 
         let (for_raw_points, for_all) = error.split_once(", or ").expect(&error);
@@ -214,4 +253,60 @@ fn delete_of_old_raw_points_spares_the_roll_up_of_a_task() {
     assert_eq!(reply.status, 201, "{}", reply.text());
 
     assert_roll_up_is_deleted_only_if_it_is_named(node.client());
+}
+
+#[test]
+fn roll_up_that_is_the_source_of_another_one_is_not_advised_as_raw_points() {
+    for daily in ["a_daily", "z_daily"] {
+        let sandbox = Sandbox::new();
+        let node = start(&sandbox);
+        let client = node.client();
+        client.run("CREATE RETENTION POLICY ages ON d DURATION INF REPLICATION 1");
+        for (name, source, target) in [(daily, "archive", "ages"), ("hourly", "autogen", "archive")]
+        {
+            client.run(&format!(
+                "CREATE CONTINUOUS QUERY {name} ON d BEGIN SELECT mean(v) AS v INTO {target}.m FROM {source}.m GROUP BY time(1h) END"
+            ));
+        }
+        let line = format!("m v=1 {START_S}000000000");
+        client
+            .send("POST", "/write?db=d&rp=ages", &[], line)
+            .unwrap();
+
+        assert_roll_up_is_deleted_only_if_it_is_named(client);
+    }
+}
+
+#[test]
+fn roll_up_in_a_mapped_bucket_is_spared_too() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    let client = node.client();
+    client.run("DROP RETENTION POLICY archive ON d");
+    let post = |path: &str, body: serde_json::Value| {
+        let reply = client
+            .send(
+                "POST",
+                path,
+                &[("Authorization", "Token any")],
+                body.to_string(),
+            )
+            .unwrap();
+        assert_eq!(reply.status, 201, "{}", reply.text());
+        reply.json()
+    };
+    let organization = client.get("/api/v2/orgs").json()["orgs"][0]["id"].take();
+    let bucket = post(
+        "/api/v2/buckets",
+        json!({"name": "longterm", "orgID": organization}),
+    );
+    post(
+        "/api/v2/dbrps",
+        json!({"bucketID": bucket["id"], "orgID": bucket["orgID"], "database": "d", "retention_policy": "archive", "default": false}),
+    );
+    let flux = r#"option task = {name: "hourly", every: 1h}
+        from(bucket: "d/autogen") |> range(start: -1h) |> to(bucket: "longterm")"#;
+    post("/api/v2/tasks", json!({ "flux": flux }));
+
+    assert_roll_up_is_deleted_only_if_it_is_named(client);
 }

@@ -311,6 +311,7 @@ fn client_that_accepts_none_of_our_encodings_gets_its_status_and_a_plain_respons
         ("br, Identity ; q=0.0", true),
         ("gzip;q=0, zstd;q=0, *;q=0", true),
         ("gzip;q=0.5, *;q=0", false),
+        ("*;q=0.5", false),
     ] {
         let headers = [("Accept-Encoding", accepted)];
         let write = client.send("POST", "/write?db=db", &headers, &*lines);

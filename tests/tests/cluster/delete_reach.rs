@@ -103,6 +103,9 @@ fn node_that_lacks_points_refuses_only_the_deletes_that_depend_on_them() {
     node.client().write("d", "m,host=a v=1 1");
     node.client()
         .run("CREATE RETENTION POLICY year ON d DURATION 52w REPLICATION 1");
+    node.client().run(
+        "CREATE CONTINUOUS QUERY q ON d BEGIN SELECT mean(v) INTO year.job FROM job GROUP BY time(1h) END",
+    );
     node.kill_replicator();
 
     let drop_known_shard = format!("DROP SHARD {}", shard_ids(node.client())[0]);
@@ -126,6 +129,12 @@ fn node_that_lacks_points_refuses_only_the_deletes_that_depend_on_them() {
             ("DROP SERIES WHERE host = 'a'", with_known_tag),
             ("DELETE FROM job WHERE status::tag != 'ok'", ACCEPTED),
             ("DELETE FROM job WHERE time < 5", ACCEPTED),
+            (
+                "DELETE FROM job WHERE time < now() - 30d",
+                "would also remove the roll-up",
+            ),
+            ("DELETE FROM autogen.job WHERE time < now() - 30d", ACCEPTED),
+            ("DELETE FROM job WHERE time >= 1789948808", "has no unit"),
             (&drop_known_shard, ACCEPTED),
         ] {
             let answer = answer(statement);

@@ -56,9 +56,9 @@ fn gzip(plain: &Bytes) -> Option<Vec<u8>> {
 #[must_use]
 pub fn allow_plain_response<B>(mut request: Request<B>) -> Request<B> {
     let has_weights = |value: &HeaderValue| value.as_bytes().contains(&b';');
-    let weighs_plain_response = |encoding: &str| {
-        let name = encoding.split_once(';').map(|(name, _)| name.trim());
-        name.is_some_and(|name| name == "*" || name.eq_ignore_ascii_case("identity"))
+    let forbids_plain_response = |encoding: &str| {
+        let (name, is_excluded) = parse_encoding(encoding);
+        is_excluded && (name == "*" || name.eq_ignore_ascii_case("identity"))
     };
 
     if let Entry::Occupied(values) = request.headers_mut().entry(ACCEPT_ENCODING) {
@@ -67,13 +67,20 @@ pub fn allow_plain_response<B>(mut request: Request<B>) -> Request<B> {
                 .to_str()
                 .unwrap_or_default()
                 .split(',')
-                .filter(|encoding| !weighs_plain_response(encoding))
+                .filter(|encoding| !forbids_plain_response(encoding))
                 .collect();
             *value = HeaderValue::try_from(encodings.join(","))
                 .unwrap_or(HeaderValue::from_static("identity"));
         }
     }
     request
+}
+
+/// The name in an entry of `Accept-Encoding`, and whether its weight is 0.
+fn parse_encoding(entry: &str) -> (&str, bool) {
+    let (name, weight) = entry.split_once(';').unwrap_or((entry, ""));
+    let weight = weight.trim().trim_start_matches(['q', 'Q', '=']);
+    (name.trim(), weight.parse() == Ok(0.0_f32))
 }
 
 /// Returns true if the client can read gzip.
@@ -83,10 +90,8 @@ pub fn accepts_gzip(request_headers: &HeaderMap) -> bool {
     let mut accepted = accepted.filter_map(|value| value.to_str().ok());
     accepted.any(|value| {
         value.split(',').any(|encoding| {
-            let (name, weight) = encoding.split_once(';').unwrap_or((encoding, ""));
-            let weight = weight.trim().trim_start_matches("q=");
-            let is_excluded = weight.parse() == Ok(0.0_f32);
-            name.trim().eq_ignore_ascii_case("gzip") && !is_excluded
+            let (name, is_excluded) = parse_encoding(encoding);
+            name.eq_ignore_ascii_case("gzip") && !is_excluded
         })
     })
 }

@@ -299,10 +299,10 @@ fn build_statement(
     })
 }
 
-/// As a number, a time in 1970 would be refused as a timestamp that has lost its unit. But a start such as
+/// As a number, a time around 1970 would be refused as a timestamp that has lost its unit. But a start such as
 /// `1970-01-01T00:00:01Z` is a usual way to say "all".
 fn time_literal(time: i64) -> Expr {
-    if (1..influxql::YEAR_1971_NS).contains(&time) {
+    if time != 0 && influxql::NEAR_1970.contains(&time) {
         Expr::String(points::calendar::rfc3339(time))
     } else {
         Expr::Integer(time)

@@ -66,7 +66,7 @@ pub use time_range::{
     ConditionError, SplitCondition, TimeRange, condition_without_time, split_condition,
     split_select_condition,
 };
-pub use time_slip::{TimeSlip, YEAR_1971_NS, find_time_slip};
+pub use time_slip::{NEAR_1970, TimeSlip, YEAR_1971_NS, find_bound_near_1970, find_time_slip};
 pub use validate::{
     ValidateError, validate_cardinality_dimension, validate_continuous_select, validate_select,
     validate_select_at,

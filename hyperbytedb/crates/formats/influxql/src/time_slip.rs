@@ -8,7 +8,7 @@ use std::ops::{Range, RangeInclusive};
 use chrono::{DateTime, NaiveDate, SecondsFormat};
 
 use crate::ast::{BinaryOp, Expr};
-use crate::duration::{DAY, HOUR, SECOND};
+use crate::duration::{DAY, HOUR, MINUTE, SECOND};
 use crate::time_range::split_condition;
 
 /// The start of 1971. Every timestamp that has lost its unit lies before it, and hardly any real point does.
@@ -23,6 +23,10 @@ const UNITS: [(&str, i64); 3] = [("s", SECOND), ("ms", 1_000_000), ("u", 1000)];
 const RECENT_YEARS: RangeInclusive<i64> = 2001..=2099;
 /// A longer duration may be a timestamp with its unit.
 const MAX_AGE_NS: i64 = 10 * 366 * DAY;
+/// The times that a number or a duration gives if it was meant as a date, a timestamp in another unit or an age.
+pub const NEAR_1970: Range<i64> = -MAX_AGE_NS..YEAR_1971_NS;
+/// As in `time > 1`, people write such numbers on purpose, to say "all".
+const SMALL_NUMBERS: Range<i64> = -999..1000;
 /// Stands for a date whose parts are not in the order of year, month and day.
 const DATE_PATTERN: &str = "YYYY-MM-DD";
 
@@ -44,8 +48,8 @@ pub enum TimeSlip {
         literal: String,
     },
     #[error(
-        "the bound on time adds or subtracts {0} nanoseconds, because that number has no unit; write {0}s for seconds, \
-         {0}d for days, or {0}ns if you do mean nanoseconds"
+        "the bound on time adds or subtracts {0} nanoseconds, because that number has no unit; write {0}ms for milliseconds, \
+         {0}s for seconds, {0}d for days, or {0}ns if you do mean nanoseconds"
     )]
     OffsetWithoutUnit(i64),
     #[error(
@@ -57,11 +61,41 @@ pub enum TimeSlip {
         age: String,
         literal: String,
     },
+    #[error(
+        "time is compared with {bound}, which means {literal}; write a date in single quotes, an age such as now() - 1h, \
+         or '{literal}' if you do mean that time"
+    )]
+    Near1970 { bound: String, literal: String },
 }
 
 /// The first slip among the comparisons with `time` in a condition. `now` is the value of `now()` in nanoseconds.
 #[must_use]
 pub fn find_time_slip(condition: &Expr, now: i64) -> Option<TimeSlip> {
+    bounds(condition)
+        .into_iter()
+        .find_map(|bound| find_slip(bound, now))
+}
+
+/// The first bound that lies around 1970, although it is not written as a date. This finds the slips that
+/// [`find_time_slip`] cannot explain, but also the small timestamps of tests.
+#[must_use]
+pub fn find_bound_near_1970(condition: &Expr, now: i64) -> Option<TimeSlip> {
+    bounds(condition).into_iter().find_map(|bound| {
+        let time = evaluate(bound, now)?;
+        let has_date = bound.any(|part| matches!(part, Expr::String(_)));
+        let is_suspect = NEAR_1970.contains(&time)
+            && !SMALL_NUMBERS.contains(&time)
+            && !has_date
+            && !bound.has_call();
+        is_suspect.then(|| TimeSlip::Near1970 {
+            bound: bound.to_string(),
+            literal: rfc3339(time),
+        })
+    })
+}
+
+/// All that a condition compares with `time`.
+fn bounds(condition: &Expr) -> Vec<&Expr> {
     let mut bounds = Vec::new();
     condition.walk(&mut |part| {
         if let Expr::Binary { lhs, rhs, .. } = part {
@@ -71,8 +105,7 @@ pub fn find_time_slip(condition: &Expr, now: i64) -> Option<TimeSlip> {
             }
         }
     });
-
-    bounds.into_iter().find_map(|bound| find_slip(bound, now))
+    bounds
 }
 
 fn find_slip(bound: &Expr, now: i64) -> Option<TimeSlip> {
@@ -90,7 +123,12 @@ fn find_slip(bound: &Expr, now: i64) -> Option<TimeSlip> {
     {
         return Some(slip);
     }
-    duration_without_now(bound).or_else(|| parts.iter().copied().find_map(offset_without_unit))
+    duration_without_now(bound).or_else(|| {
+        parts
+            .iter()
+            .copied()
+            .find_map(|part| offset_without_unit(part, now))
+    })
 }
 
 /// `None` if the bound is no time, which the caller's own evaluation reports.
@@ -195,8 +233,9 @@ fn duration_without_now(bound: &Expr) -> Option<TimeSlip> {
     })
 }
 
-/// Recognizes `now() - 30`.
-fn offset_without_unit(part: &Expr) -> Option<TimeSlip> {
+/// Recognizes `now() - 30` and `now() - 30 * 86400`. Programs that count nanoseconds subtract whole minutes, or more than an
+/// hour.
+fn offset_without_unit(part: &Expr, now: i64) -> Option<TimeSlip> {
     let Expr::Binary {
         op: BinaryOp::Add | BinaryOp::Sub,
         lhs,
@@ -206,12 +245,18 @@ fn offset_without_unit(part: &Expr) -> Option<TimeSlip> {
         return None;
     };
 
-    match **rhs {
-        Expr::Integer(number @ 1..SECOND) if lhs.has_call() => {
-            Some(TimeSlip::OffsetWithoutUnit(number))
-        }
-        _ => None,
+    let has_unit = rhs.any(|part| {
+        matches!(
+            part,
+            Expr::Duration(_) | Expr::Months(_) | Expr::String(_) | Expr::Call { .. }
+        )
+    });
+    if has_unit || !lhs.has_call() {
+        return None;
     }
+
+    let offset = evaluate(rhs, now)?.saturating_abs();
+    (offset < HOUR && offset % MINUTE != 0).then_some(TimeSlip::OffsetWithoutUnit(offset))
 }
 
 fn rfc3339(time: i64) -> String {

@@ -177,15 +177,22 @@ fn deletes_only_absent_measurements(
     let (Statement::Delete(delete) | Statement::DropSeries(delete)) = statement else {
         return false;
     };
-    let is_absent = |source: &Source| {
-        matches!(source, Source::Measurement(Measurement { name: MeasurementName::Name(name), database: None, .. })
-            if schema.measurement_tables(database, name).is_empty())
+    let mapped = schema
+        .mappings_for_database(database)
+        .map(|(_, bucket)| bucket.database.name.as_str());
+    let databases: Vec<&str> = mapped.chain([database]).collect();
+    let is_absent = |source: &Source| match source {
+        Source::Measurement(Measurement {
+            name: MeasurementName::Name(name),
+            database: None,
+            ..
+        }) => databases
+            .iter()
+            .all(|database| schema.measurement_tables(database, name).is_empty()),
+        _ => false,
     };
 
-    // A mapping could lead to the measurement in another database.
-    schema.mappings_for_database(database).next().is_none()
-        && !delete.sources.is_empty()
-        && delete.sources.iter().all(is_absent)
+    !delete.sources.is_empty() && delete.sources.iter().all(is_absent)
 }
 
 /// Checks that a statement which [`removes_something`] comes with the right to read too.

@@ -293,7 +293,13 @@ impl<'a> ScopeBuilder<'a> {
                 if let Some(action) =
                     identity.missing_right_to_remove(&bucket.database.name, policy)
                 {
-                    return Err((action, database.to_string()));
+                    // A user's privilege belongs to the real database, whatever name has led there.
+                    let real_name = &bucket.database.name;
+                    let is_grantable = identity.grant_to_remove(real_name, self.schema).is_some();
+                    return Err((
+                        action,
+                        if is_grantable { real_name } else { database }.to_string(),
+                    ));
                 }
                 self.pin(&bucket);
                 let source = Measurement {

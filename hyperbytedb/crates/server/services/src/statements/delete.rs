@@ -66,32 +66,21 @@ pub(super) fn execute(
     context: &QueryContext,
 ) -> Result<(), QueryError> {
     let engine = schema_context.engine;
-    let unscoped = [(context.database.clone(), statement.clone())];
-    let parts = match permit.scope.as_ref().map(|scope| &scope.statement) {
-        Some(ScopedStatement::Deletes(parts)) => parts.as_slice(),
-        _ => &unscoped,
-    };
-    // This comes before the tables are read, since the missing points may arrive meanwhile.
-    let completeness = check_node_is_complete(engine);
-
-    let mut deletes = Vec::new();
-    for (database, part) in parts {
-        let part_context = QueryContext {
-            database: database.clone(),
-            ..context.clone()
-        };
-        deletes.extend(plan(part, schema_context, &part_context)?);
-    }
-
-    // The error comes with status 200, which a nightly job takes for success. So the log says it too.
-    let deletes =
-        guard(statement, deletes, &completeness, engine, context).inspect_err(|error| {
-            let what = format!(
-                "{} db={}: {error}",
-                describe_refused(statement),
-                context.database
+    let prepare = || plan_and_guard(statement, permit, schema_context, context);
+    let deletes = prepare()
+        // The index may still have series that an earlier delete has emptied, and they are no reason for a refusal.
+        .or_else(|_| {
+            engine.await_deletes();
+            prepare()
+        })
+        // The error comes with status 200, which a nightly job takes for success. So the log says it too.
+        .inspect_err(|error| {
+            let text = describe_refused(statement);
+            log_refusal(
+                &format!("{text} db={}: {error}", context.database),
+                schema_context.actor,
+                engine,
             );
-            log_refusal(&what, schema_context.actor, engine);
         })?;
 
     for delete in deletes {
@@ -109,6 +98,33 @@ pub(super) fn execute(
             .apply(&change, schema_context.actor)?;
     }
     Ok(())
+}
+
+fn plan_and_guard(
+    statement: &Statement,
+    permit: &Permit,
+    schema_context: SchemaContext<'_>,
+    context: &QueryContext,
+) -> Result<Vec<PlannedDelete>, QueryError> {
+    let engine = schema_context.engine;
+    let unscoped = [(context.database.clone(), statement.clone())];
+    let parts = match permit.scope.as_ref().map(|scope| &scope.statement) {
+        Some(ScopedStatement::Deletes(parts)) => parts.as_slice(),
+        _ => &unscoped,
+    };
+    // This comes before the tables are read, since the missing points may arrive meanwhile.
+    let completeness = check_node_is_complete(engine);
+
+    let mut deletes = Vec::new();
+    for (database, part) in parts {
+        let part_context = QueryContext {
+            database: database.clone(),
+            ..context.clone()
+        };
+        deletes.extend(plan(part, schema_context, &part_context)?);
+    }
+
+    guard(statement, deletes, &completeness, engine, context)
 }
 
 /// Refuses a statement that would evidently remove more than was meant. Otherwise returns its deletes, narrowed so that they
@@ -138,7 +154,14 @@ fn guard(
         slips::check_times(condition, &deletes, completeness.is_ok(), now_ns, engine)?;
     }
     guard_absent_tags(statement, &mut deletes, completeness, engine)?;
-    roll_ups::check_roll_ups(written, &scopes, &deletes, &context.database, engine)?;
+    roll_ups::check_roll_ups(
+        written,
+        &scopes,
+        &deletes,
+        completeness.is_ok(),
+        &context.database,
+        engine,
+    )?;
     Ok(deletes)
 }
 

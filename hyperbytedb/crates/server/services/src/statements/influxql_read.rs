@@ -117,6 +117,7 @@ impl QueryRequest {
                 Ok(permit) if permit.scope.is_some() => Ok(()),
                 // An account has no privileges, so only the permit knows which right it lacks.
                 Err(on_buckets) if identity.is_token_or_account(schema) => Err(on_buckets),
+                Err(on_buckets) if removes_something(statement) => Err(on_buckets),
                 _ => Err(refusal),
             }
         })

@@ -2,19 +2,24 @@
 //! would select every series.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use influxql::ast::{BinaryOp, DataType, Expr, Statement};
-use influxql::quote_ident;
+use influxql::{ensure_stack, quote_ident};
 use query::error::QueryError;
 use query::system_names::MEASUREMENT_KEY;
 use replication::{Duty, ReplicationError, check_duty};
 use storage::{Engine, MeasurementScope, SeriesPredicate, Table};
 
-use super::predicate::MAX_CONDITION_DEPTH;
+use super::predicate::{MAX_CONDITION_DEPTH, to_predicate};
 use super::{DeleteScope, PlannedDelete, tables_in_scopes};
 
+/// An example of a statement names at most this many measurements.
+const MAX_ADVISED_SOURCES: usize = 10;
+
 /// Refuses the deletes that select series merely because their measurement lacks a key of the condition. Each measurement of
-/// each policy is judged by itself, since a roll-up often lacks the tags of its source. `completeness` is that of the node before the deletes were planned.
+/// each policy is judged by itself, since a roll-up often lacks the tags of its source. `completeness` is that of the node
+/// before the deletes were planned.
 ///
 /// If this node has no series for them, they are accepted, so that a clean-up can be repeated. Another member may have
 /// some, and there they reach only the series that have the tag.
@@ -32,6 +37,8 @@ pub(super) fn guard_absent_tags(
             continue;
         }
 
+        // A tag counts only if a series with points has it.
+        engine.await_deletes();
         let mut tables = Vec::new();
         for delete in &*group {
             tables.extend(delete.tables(engine)?);
@@ -60,7 +67,7 @@ pub(super) fn guard_absent_tags(
             let is_tag = |key: &str| table.tag_value_count(key) > 0;
             if let AbsentKey::Selects(key) = find_absent_key(&series, &is_tag)? {
                 require_completeness(key, completeness)?;
-                return Err(untagged_measurement_error(key, table, statement));
+                return Err(untagged_measurement_error(key, table, &tables, statement));
             }
         }
     }
@@ -79,36 +86,95 @@ fn require_completeness(
     }
 }
 
-fn untagged_measurement_error(key: &str, table: &Table, statement: &Statement) -> QueryError {
+/// `table` lacks the tag, and some of the `selected` ones have it.
+fn untagged_measurement_error(
+    key: &str,
+    table: &Table,
+    selected: &[Arc<Table>],
+    statement: &Statement,
+) -> QueryError {
+    let source = |table: &Table| {
+        let name = table.name();
+        format!(
+            "{}.{}",
+            quote_ident(&name.policy),
+            quote_ident(&name.measurement)
+        )
+    };
     let mut advice = statement.clone();
-    if let Statement::Delete(delete) | Statement::DropSeries(delete) = &mut advice {
-        let has_tag = Expr::Binary {
-            op: BinaryOp::NotEq,
-            lhs: Box::new(Expr::VarRef {
+    let (Statement::Delete(delete) | Statement::DropSeries(delete)) = &mut advice else {
+        return QueryError::wrong_executor(statement);
+    };
+    let condition = delete.condition.take().unwrap_or(Expr::Boolean(true));
+
+    let asks_for_absent_tag = condition.any(|part| {
+        to_comparison(part).is_some_and(|comparison| {
+            comparison == SeriesPredicate::Equal(key.to_string(), String::new())
+        })
+    });
+    let remedy = if asks_for_absent_tag {
+        let tagged = selected
+            .iter()
+            .filter(|table| table.tag_value_count(key) > 0);
+        let sources: Vec<String> = tagged
+            .take(MAX_ADVISED_SOURCES)
+            .map(|table| source(table))
+            .collect();
+        format!(
+            "name the measurements that have the tag, as in `DELETE FROM {} WHERE {condition}`",
+            sources.join(", ")
+        )
+    } else {
+        delete.condition = Some(spare_untagged_series(&condition, key));
+        format!("run `{advice}` to spare the series without that tag")
+    };
+
+    QueryError::Invalid(format!(
+        "nothing was deleted: {} has no tag {key:?}, so its comparison is true for every series there; {remedy}",
+        source(table)
+    ))
+}
+
+/// `None` unless the expression compares a tag with a value or a pattern.
+fn to_comparison(expr: &Expr) -> Option<SeriesPredicate> {
+    match expr {
+        Expr::Binary { op, .. } if !matches!(op, BinaryOp::And | BinaryOp::Or) => {
+            to_predicate(expr).ok()
+        }
+        _ => None,
+    }
+}
+
+/// The condition in which `AND key != ''` follows each comparison that is true for a series without the tag `key`.
+fn spare_untagged_series(condition: &Expr, key: &str) -> Expr {
+    let binary = |op, lhs, rhs| Expr::Binary {
+        op,
+        lhs: Box::new(lhs),
+        rhs: Box::new(rhs),
+    };
+    let spare = |part: &Expr| ensure_stack(|| spare_untagged_series(part, key));
+    let selects_untagged = to_comparison(condition).is_some_and(|comparison| {
+        find_absent_key(&comparison, &|_| false)
+            .is_ok_and(|effect| effect == AbsentKey::Selects(key))
+    });
+
+    match condition {
+        _ if selects_untagged => {
+            let tag = Expr::VarRef {
                 name: key.to_string(),
                 cast: None,
-            }),
-            rhs: Box::new(Expr::String(String::new())),
-        };
-        let condition = delete.condition.take().map(|condition| match condition {
-            Expr::Binary {
-                op: BinaryOp::Or, ..
-            } => Expr::Paren(Box::new(condition)),
-            other => other,
-        });
-        delete.condition = Expr::chain(
-            BinaryOp::And,
-            condition.into_iter().chain([has_tag]).collect::<Vec<_>>(),
-        );
+            };
+            let has_tag = binary(BinaryOp::NotEq, tag, Expr::String(String::new()));
+            binary(BinaryOp::And, condition.clone(), has_tag)
+        }
+        Expr::Binary {
+            op: op @ (BinaryOp::And | BinaryOp::Or),
+            lhs,
+            rhs,
+        } => binary(*op, spare(lhs), spare(rhs)),
+        Expr::Paren(inner) => Expr::Paren(Box::new(spare(inner))),
+        other => other.clone(),
     }
-
-    let name = table.name();
-    QueryError::Invalid(format!(
-        "nothing was deleted: {}.{} has no tag {key:?}, so its comparison is true for every series there; run `{advice}` \
-         to spare the series without that tag, or use DELETE FROM policy.measurement for those that have it",
-        quote_ident(&name.policy),
-        quote_ident(&name.measurement),
-    ))
 }
 
 /// What the keys that are no tags do to a condition.

@@ -2,7 +2,7 @@
 //! point, because a delete must work on a full disk.
 
 use influxql::ast::{Expr, Statement};
-use influxql::{YEAR_1971_NS, find_time_slip, split_condition};
+use influxql::{YEAR_1971_NS, find_bound_near_1970, find_time_slip, split_condition};
 use points::TimeSpan;
 use query::error::QueryError;
 use storage::{Engine, Table};
@@ -19,7 +19,9 @@ pub(super) fn check_times(
     now_ns: i64,
     engine: &Engine,
 ) -> Result<(), QueryError> {
-    let Some(slip) = find_time_slip(condition, now_ns) else {
+    let slip =
+        find_time_slip(condition, now_ns).or_else(|| find_bound_near_1970(condition, now_ns));
+    let Some(slip) = slip else {
         return Ok(());
     };
 
