@@ -1,12 +1,17 @@
 //! `restore --force` over an intact node, with a backup of that same node.
 
 use process_tests::client::url_encode;
+use process_tests::disk::SmallDisk;
+use process_tests::mirror::MirrorObjects;
 use process_tests::node::find_files;
-use process_tests::{Client, Node, Sandbox, advice, tools};
+use process_tests::{
+    Client, DiskSnapshot, Node, S3Service, Sandbox, advice, tests_path, tools, wait,
+};
 use serde_json::{Value, json};
 
 const RESTORE: [&str; 4] = ["restore", "--from", "backups", "--force"];
 const KEEPS: &str = "the node keeps its users";
+const TAKES: &str = "the node now has the backup's users";
 
 fn back_up(sandbox: &Sandbox, node: &Node) {
     let mut backup = sandbox.command(&["backup", "--to", "backups", "--url", node.url()]);
@@ -113,9 +118,10 @@ fn node_keeps_its_credentials_until_the_advised_command_takes_those_of_the_backu
     let output = restore(&sandbox);
     for text in [
         KEEPS,
-        "user \"gone\" was dropped",
-        "user \"root\" has got another password",
-        &format!("token {revoked_id} \"\" was revoked"),
+        "disk was reverted to a snapshot",
+        "user \"gone\" is only in the backup",
+        "user \"root\" has different passwords",
+        &format!("token {revoked_id} \"\" is only in the backup"),
         "continuous query c on d has lost its user",
         "\"nightly\" has lost its user",
     ] {
@@ -139,11 +145,18 @@ fn grants_follow_a_rename_and_come_from_the_backup_only_for_a_dropped_database()
     back_up(&sandbox, &node);
     client.run(
         "DROP DATABASE dropped; DROP DATABASE recreated; CREATE DATABASE recreated; GRANT READ ON reduced TO u; \
-         ALTER DATABASE renamed RENAME TO other; GRANT WRITE ON other TO u; CREATE DATABASE newer; GRANT ALL ON newer TO u",
+         ALTER DATABASE renamed RENAME TO other; GRANT WRITE ON other TO u; CREATE DATABASE newer; GRANT ALL ON newer TO u; \
+         CREATE USER later WITH PASSWORD 'pw'; GRANT WRITE ON recreated TO later",
     );
+    let buckets = call(client, "root:old", "GET", "buckets", &json!({}));
+    let mut buckets = buckets["buckets"].as_array().unwrap().iter();
+    let bucket = buckets.find(|bucket| bucket["name"].as_str().unwrap().starts_with("recreated"));
+    let resource = json!({ "type": "buckets", "id": bucket.unwrap()["id"] });
+    let body = json!({ "permissions": [{ "action": "write", "resource": resource }] });
+    call(client, "root:old", "POST", "authorizations", &body);
     node.stop();
 
-    restore(&sandbox);
+    let output = restore(&sandbox);
 
     let node = sandbox.start();
     assert_eq!(
@@ -154,6 +167,13 @@ fn grants_follow_a_rename_and_come_from_the_backup_only_for_a_dropped_database()
             ["reduced", "READ"],
             ["renamed", "WRITE"]
         ]
+    );
+    assert!(output.contains("bucket that the backup lacks"), "{output}");
+    assert_eq!(output.matches("`GRANT").count(), 1, "{output}");
+    node.client().run(advice::find(&output, "GRANT"));
+    assert_eq!(
+        node.client().rows("", "SHOW GRANTS FOR later"),
+        [["recreated", "WRITE"]]
     );
 }
 
@@ -196,6 +216,7 @@ fn backup_of_another_node_brings_its_own_users() {
         sandbox.run_with_config(&["restore", "--force", "--from", &backups]);
 
     assert!(has_succeeded && !output.contains(KEEPS), "{output}");
+    assert!(output.contains(TAKES), "{output}");
     assert_eq!(sandbox.start().client().rows("", "SHOW USERS").len(), 2);
 }
 
@@ -230,4 +251,104 @@ fn restore_that_is_repeated_after_a_failure_still_keeps_the_credentials() {
         node.client().rows("", "SHOW GRANTS FOR root"),
         [["d", "NO PRIVILEGES"]]
     );
+}
+
+#[test]
+fn restore_that_is_killed_lets_no_node_start_and_keeps_the_credentials_when_repeated() {
+    let mut sandbox = node_with_later_changes();
+    let snapshot = DiskSnapshot::take(&sandbox);
+    let source = tests_path("tests/cli/killed_recover/fatal_rename.c");
+    let library = tools::compile_library(&source, sandbox.path());
+    let launcher = sandbox.launcher.clone();
+
+    // The last case has a full disk, so the old catalog is deleted.
+    for (pattern, number, min_free_mb) in [
+        ("*>*/meta/.replaced-*", 3, "0"),
+        ("*/.restoring/d>*", 1, "0"),
+        ("*/.restoring/d>*", 1, "1000000000"),
+    ] {
+        snapshot.apply_to(&sandbox);
+        sandbox.set("storage", "disk_min_free_mb", min_free_mb);
+        sandbox.launcher.extend([
+            "env".to_string(),
+            format!("LD_PRELOAD={}", library.display()),
+            format!("FATAL_RENAME={pattern}"),
+            format!("FATAL_NUMBER={number}"),
+        ]);
+        assert!(!sandbox.run_with_config(&RESTORE).0, "{pattern}");
+        sandbox.launcher.clone_from(&launcher);
+        sandbox.set("storage", "disk_min_free_mb", "0");
+
+        let refusal = sandbox.run_until_exit().output;
+        assert!(refusal.contains("a restore was interrupted"), "{refusal}");
+        let output = restore(&sandbox);
+
+        let node = sandbox.start();
+        assert_eq!(node.client().rows("", "SHOW USERS").len(), 1, "{output}");
+        assert_eq!(node.client().rows("d", "SELECT v FROM m"), [[1, 1]]);
+        node.kill();
+    }
+}
+
+#[test]
+fn unchanged_node_is_told_that_it_keeps_its_users_and_is_advised_no_merge() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client()
+        .run("CREATE DATABASE d; CREATE USER root WITH PASSWORD 'old' WITH ALL PRIVILEGES");
+    node.client().write("d", "m v=1 1");
+    back_up(&sandbox, &node);
+    node.stop();
+
+    let output = restore(&sandbox);
+
+    assert!(output.contains(KEEPS), "{output}");
+    assert!(!output.contains("--merge"), "{output}");
+    for name in ["data", "wal"] {
+        assert!(!sandbox.path().join(name).join(".replaced-1").exists());
+    }
+}
+
+#[test]
+fn newer_files_that_are_only_in_the_s3_bucket_are_counted_as_not_kept() {
+    let service = S3Service::s3s();
+    let mut sandbox = Sandbox::new().with("storage.s3", "cache_max_mb", "0");
+    MirrorObjects::configure(&service, &mut sandbox);
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "older v=1 1");
+    back_up(&sandbox, &node);
+    node.client().write("d", "newer v=1 1");
+    node.client().flush();
+    wait::until_true("both files are evicted", || {
+        sandbox.data_files(".parquet.away").len() == 2 && sandbox.data_files(".parquet").is_empty()
+    });
+    node.kill();
+
+    let output = restore(&sandbox);
+
+    let report = output.find("only in the S3 bucket, and not kept here: 1 file ");
+    assert!(report.is_some(), "{output}");
+    assert!(!output[..report.unwrap()].contains("kept:"), "{output}");
+}
+
+#[test]
+fn full_disk_of_the_wal_costs_the_wal_but_not_the_data_files_on_another_disk_as_root() {
+    let sandbox = node_with_later_changes();
+    let old_wal = sandbox.path().join("old-wal");
+    std::fs::rename(sandbox.wal_dir(), &old_wal).unwrap();
+    let disk = SmallDisk::mount(&sandbox.wal_dir(), 8);
+    let mut copy = sandbox.command_for("cp".as_ref(), &["-a", "--sparse=always", "old-wal/."]);
+    tools::run(copy.arg(sandbox.wal_dir()));
+    disk.fill();
+
+    let output = restore(&sandbox);
+
+    let warning = format!(
+        "too full to keep the replaced files in {},",
+        sandbox.wal_dir().display()
+    );
+    assert!(output.contains(&warning), "{output}");
+    assert!(output.contains("kept: 1 file"), "{output}");
+    assert!(find_files(&sandbox.wal_dir(), "CURRENT").is_empty());
 }

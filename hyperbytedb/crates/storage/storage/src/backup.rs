@@ -6,16 +6,17 @@ mod old_files;
 mod recover;
 mod restore;
 mod restore_from_bucket;
+pub(crate) mod unfinished;
 
 pub use crate::damage::find_bad_sector;
-pub use crate::files::ChecksumWriter;
-pub use credentials::Credentials;
+pub use crate::files::{ChecksumWriter, EVICTED_SUFFIX};
+pub use credentials::{Credentials, LostGrant};
 pub use old_files::{OldFile, OldFileKind, cataloged_paths, is_set_aside, list_old_files};
 pub use recover::{
     CatalogState, LiftedDuration, RecoveryReport, WalState, create_numbered_directory, recover,
     recover_without_files,
 };
-pub use restore::{ReplacedCatalog, has_more_than, restore};
+pub use restore::{ReplacedCatalog, has_more_than, is_empty_wal, restore};
 pub use restore_from_bucket::{mark_evicted, restore_from_bucket};
 
 use std::collections::{HashMap, HashSet};

@@ -60,6 +60,7 @@ use crossbeam_channel::{Sender, bounded, unbounded};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
+use crate::backup::unfinished::check_no_restore_interrupted;
 use crate::ballast::Ballast;
 use crate::catalog::applied::AppliedState;
 use crate::catalog::{Catalog, CatalogIdentity};
@@ -421,6 +422,7 @@ fn build_state(
     purge: PurgeQueue,
     deletes: DeleteQueue,
 ) -> Result<EngineState> {
+    check_no_restore_interrupted(&config)?;
     check_no_swap_interrupted(&config)?;
     check_stores_unmixed(&config)?;
     let ballast = Ballast::new(&config);

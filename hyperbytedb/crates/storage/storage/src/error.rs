@@ -164,6 +164,12 @@ pub enum StorageError {
     )]
     DirectoryNotEmpty { path: PathBuf },
     #[error(
+        "a restore was interrupted, so the node has only a part of its data. Repeat that `hyperbytedb restore` command \
+         with --force. Only if you have no backup any more, remove {path}, which has the node's users and tokens, and see \
+         docs/repair/catalog.md"
+    )]
+    InterruptedRestore { path: PathBuf },
+    #[error(
         "{path} is empty, but the catalog lists files in it: is its disk mounted? If the files are lost for good, {}",
         .repair.for_lost_files()
     )]
@@ -398,6 +404,7 @@ impl StorageError {
             | StorageError::NewerFormat { .. }
             | StorageError::OlderFormat { .. }
             | StorageError::DirectoryNotEmpty { .. }
+            | StorageError::InterruptedRestore { .. }
             | StorageError::EmptyDataDirectory { .. }
             | StorageError::EvictedFiles { .. }
             | StorageError::LostCatalog { .. }

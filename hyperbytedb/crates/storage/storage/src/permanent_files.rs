@@ -2,13 +2,19 @@
 
 use std::path::Path;
 
+use crate::backup::unfinished::UNFINISHED_RESTORE_FILE;
 use crate::ballast::BALLAST_FILE;
 use crate::lock::LOCK_FILE;
 
 /// Returns true for a file that stays when the WAL, the catalog or the data files around it are replaced.
 #[must_use]
 pub fn is_permanent_file(path: &Path) -> bool {
-    [LOCK_FILE, BALLAST_FILE, secured_marker::FILE_NAME]
-        .iter()
-        .any(|name| path.ends_with(name))
+    [
+        LOCK_FILE,
+        BALLAST_FILE,
+        secured_marker::FILE_NAME,
+        UNFINISHED_RESTORE_FILE,
+    ]
+    .iter()
+    .any(|name| path.ends_with(name))
 }

@@ -181,11 +181,6 @@ fn is_configured(config: &EngineConfig, path: &Path) -> bool {
         .any(|directory| directory.starts_with(path))
 }
 
-/// Removes the files of a node, and no others.
-pub(crate) fn remove_node(config: &EngineConfig) -> io::Result<()> {
-    remove_entries(config, &node_entries(config)?)
-}
-
 /// Removes some of the [`node_entries`], and the directories that are empty afterwards.
 pub(crate) fn remove_entries(config: &EngineConfig, entries: &[PathBuf]) -> io::Result<()> {
     for path in entries {

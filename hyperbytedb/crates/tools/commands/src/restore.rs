@@ -60,7 +60,7 @@ pub struct RestoreCommand {
     ///
     /// An intact standalone node that gets its own backup keeps its users, passwords and tokens, if it has an
     /// administrator. The command moves its WAL, its catalog and the data files that the backup lacks to folders named
-    /// `.replaced-N`, unless the disk is short of space.
+    /// `.replaced-N`, unless their disk is short of space. A node that was restored to a new disk counts as another node.
     ///
     /// Any other node gets the backup's users and tokens, and its files are deleted. They are moved to those folders
     /// only if there are data files or WAL entries that the node's catalog does not know.

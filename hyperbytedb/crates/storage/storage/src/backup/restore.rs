@@ -7,6 +7,8 @@ use std::thread::ScopedJoinHandle;
 
 use plumbing::files::may_exist;
 
+use super::credentials::StoredCredentials;
+use super::unfinished::UnfinishedRestore;
 use super::{Credentials, Manifest};
 use crate::catalog::database::Database;
 use crate::catalog::file::FileEntry;
@@ -51,6 +53,8 @@ pub struct ReplacedCatalog {
     pub has_unknown_wal: bool,
     /// Set if it is readable, and the backup is that of this very node.
     pub own_credentials: Option<Credentials>,
+    /// Set if it is readable, whichever node it belongs to.
+    credentials: Option<StoredCredentials>,
 }
 
 impl ReplacedCatalog {
@@ -74,6 +78,7 @@ impl ReplacedCatalog {
                 files: HashSet::new(),
                 has_unknown_wal: is_unknown_wal(&config.wal_dir, scratch, None),
                 own_credentials: None,
+                credentials: None,
             };
         };
 
@@ -81,10 +86,13 @@ impl ReplacedCatalog {
         let lineage = catalog.lineage().ok().flatten();
         let paths = catalog.file_paths().unwrap_or_default();
         let is_own = lineage == Some(manifest.lineage()) && lineage != Some(CatalogId::UNKNOWN);
+        let credentials = StoredCredentials::read(&catalog).ok();
         Self {
-            own_credentials: is_own
-                .then(|| Credentials::read(&catalog, manifest).ok())
-                .flatten(),
+            own_credentials: credentials
+                .as_ref()
+                .filter(|_| is_own)
+                .map(|credentials| credentials.for_backup(manifest)),
+            credentials,
             catalog_id: identity.map(|identity| identity.catalog_id),
             // The manifests of the earliest releases have no id.
             lineage: lineage
@@ -101,34 +109,87 @@ impl ReplacedCatalog {
         }
     }
 
-    /// Like [`restore`], in the place of this catalog. The lineage and the credentials are written first, so that the
-    /// repetition of an interrupted restore still finds them.
+    /// Takes over what an interrupted restore has saved of the catalog that it has replaced, if there is such a restore.
+    ///
+    /// # Errors
+    /// When that record cannot be read.
+    pub fn resume(&mut self, config: &EngineConfig, manifest: &Manifest) -> Result<()> {
+        let Some(unfinished) = UnfinishedRestore::read(config)? else {
+            return Ok(());
+        };
+
+        let is_own =
+            unfinished.lineage == manifest.lineage() && unfinished.lineage != CatalogId::UNKNOWN;
+        self.lineage = Some(unfinished.lineage)
+            .filter(|lineage| [*lineage, CatalogId::UNKNOWN].contains(&manifest.lineage()));
+        self.credentials = unfinished.credentials;
+        self.own_credentials = self
+            .credentials
+            .as_ref()
+            .filter(|_| is_own)
+            .map(|credentials| credentials.for_backup(manifest));
+        Ok(())
+    }
+
+    #[must_use]
+    pub fn has_users(&self) -> bool {
+        self.credentials
+            .as_ref()
+            .is_some_and(StoredCredentials::has_users)
+    }
+
+    /// Saves the lineage and the credentials for [`Self::resume`]. Call it before any file of the node is removed. The node
+    /// then does not start until [`Self::replace`] has ended.
+    ///
+    /// # Errors
+    /// When the catalog's directory cannot be written.
+    pub fn save(&self, config: &EngineConfig) -> Result<()> {
+        let Some(lineage) = self.lineage else {
+            return Ok(());
+        };
+
+        let unfinished = UnfinishedRestore {
+            lineage,
+            credentials: self.credentials.clone(),
+        };
+        unfinished.write(config)
+    }
+
+    /// Like [`restore`], in the place of this catalog.
     ///
     /// # Errors
     /// As [`restore`].
     pub fn replace(&self, config: &EngineConfig, manifest: &Manifest) -> Result<()> {
+        // The disk may have been too full for this before the old files were removed.
+        self.save(config)?;
         let catalog = create_catalog(config, manifest)?;
 
         let mut transaction = CatalogTransaction::default();
         transaction.put_lineage(self.lineage);
-        if self.own_credentials.is_some() {
-            put_users_and_organization(&mut transaction, manifest);
-        }
         catalog.commit(transaction)?;
 
         record_restore(&catalog, manifest)?;
-        fill_catalog(&catalog, config, manifest)
+        fill_catalog(&catalog, config, manifest)?;
+        UnfinishedRestore::remove(config)
     }
 
-    /// Makes the backups of the restored node count as those of the replaced one.
+    /// Makes the backups of the restored node count as those of the replaced one, and lets the node start even if an
+    /// earlier restore was interrupted.
     ///
     /// # Errors
     /// When the new catalog cannot be written.
     pub fn pass_on_lineage(&self, config: &EngineConfig) -> Result<()> {
         let mut transaction = CatalogTransaction::default();
         transaction.put_lineage(self.lineage);
-        Catalog::open(&config.meta_dir, Arc::new(NoFaults))?.commit(transaction)
+        Catalog::open(&config.meta_dir, Arc::new(NoFaults))?.commit(transaction)?;
+        UnfinishedRestore::remove(config)
     }
+}
+
+/// Returns true if a WAL is readable and has no entries. `scratch` is an empty directory for temporary files.
+#[must_use]
+pub fn is_empty_wal(wal_dir: &Path, scratch: &Path) -> bool {
+    Wal::open_read_only(wal_dir, scratch).is_ok_and(|wal| wal.last().is_none())
 }
 
 /// Returns true if a WAL may have entries, and is not known to be the one with `named_id`.

@@ -4,6 +4,7 @@
 //! start looks there. A merge reads the points of the files and the WAL from there.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -11,13 +12,15 @@ use std::path::{Path, PathBuf};
 
 use client::output::{CommandError, format_bytes, format_count, print, warn};
 use plumbing::shell::{shell_flag, shell_quote};
-use storage::backup::{Manifest, ReplacedCatalog, create_numbered_directory, is_set_aside};
+use storage::backup::{
+    EVICTED_SUFFIX, Manifest, ReplacedCatalog, create_numbered_directory, is_empty_wal,
+    is_set_aside,
+};
 use storage::{EngineConfig, is_finished_data_file, merge_command, set_aside_command};
+use tempfile::TempDir;
 use walkdir::WalkDir;
 
-use crate::node_directories::{
-    REPLACED_DIR, node_entries, remove_empty_parents, remove_entries, remove_node,
-};
+use crate::node_directories::{REPLACED_DIR, node_entries, remove_empty_parents, remove_entries};
 
 /// The port of the second node.
 const SECOND_PORT: u16 = 18086;
@@ -33,54 +36,128 @@ pub(super) fn clear_for_backup(
     replaced: &ReplacedCatalog,
     manifest: &Manifest,
 ) -> Result<(), CommandError> {
+    let entries = node_entries(config)?;
     let is_own = replaced.own_credentials.is_some();
     let has_unknown_data =
         replaced.has_unknown_wal || !find_unknown_files(config, replaced, manifest)?.is_empty();
+    report_evicted_files(config, &entries, manifest);
 
-    if has_unknown_data || is_own && has_room_to_keep(config, manifest)? {
-        let directories: Vec<String> = move_node_aside(config, manifest, "the backup")?
-            .iter()
-            .map(|path| shell_quote(&path.to_string_lossy()))
-            .collect();
-        if !directories.is_empty() {
-            print(&format!(
-                "To free the space of the kept directories, and lose their points for good, run `rm -r {}`.\n",
-                directories.join(" ")
-            ));
-        }
-        return Ok(());
-    }
-
-    if is_own {
-        warn(
-            "warning: the disk is too full to keep the replaced files, so they are deleted, with the points that were \
-             written since the backup",
-        );
-    }
-    Ok(remove_node(config)?)
-}
-
-/// Returns true if the disk of the data files can spare the space of what [`move_node_aside`] would keep.
-fn has_room_to_keep(config: &EngineConfig, manifest: &Manifest) -> Result<bool, CommandError> {
-    let disk = rustix::fs::statvfs(&config.data_dir)?;
-    let mut space = DiskSpace {
-        total: disk.f_blocks.saturating_mul(disk.f_frsize),
-        free: disk.f_bavail.saturating_mul(disk.f_frsize),
-        reserved: config.disk_free_bytes_min,
-        // Otherwise a job that restores every night would fill the disk in small steps.
-        kept: earlier_kept_bytes(config),
+    let (kept, deleted) = if has_unknown_data {
+        (entries, Vec::new())
+    } else if is_own {
+        split_by_room(config, entries, manifest)?
+    } else {
+        (Vec::new(), entries)
     };
 
+    // A full disk must not prevent a restore, which is what frees it.
+    if let Err(error) = replaced.save(config) {
+        warn(&format!(
+            "warning: {error}. If this restore is interrupted, its repetition may take the backup's users and tokens"
+        ));
+    }
+    remove_entries(config, &deleted)?;
+
+    let directories: Vec<String> = move_aside(config, &kept, manifest, "the backup")?
+        .iter()
+        .map(|path| shell_quote(&path.to_string_lossy()))
+        .collect();
+    if !directories.is_empty() {
+        print(&format!(
+            "To free the space of the kept directories, and lose their contents for good, run `rm -r {}`.\n",
+            directories.join(" ")
+        ));
+    }
+    Ok(())
+}
+
+/// Tells of the files that only the S3 bucket has, and that the backup lacks. The node has nothing of them to keep.
+fn report_evicted_files(config: &EngineConfig, entries: &[PathBuf], manifest: &Manifest) {
     let restored = file_lengths(config, manifest);
-    for path in node_entries(config)? {
-        let file = path.symlink_metadata()?;
-        if is_in_store(config, &path) || may_be_only_copy(&path, &restored) {
-            space.kept += file.len();
-        } else if file.nlink() == 1 {
-            space.free += file.len();
+    let count = entries
+        .iter()
+        .filter_map(|path| path.to_str()?.strip_suffix(EVICTED_SUFFIX))
+        .map(Path::new)
+        .filter(|file| !restored.contains_key(*file) && !file.is_file())
+        .count();
+
+    if count > 0 {
+        print(&format!(
+            "only in the S3 bucket, and not kept here: {} that the backup lacks. No merge of this node's directories brings \
+             those points back, and the started node deletes them from the bucket. To keep them, set another \
+             storage.s3.prefix before the start: see \"The S3 mirror\" in docs/repair/after-a-restore.md\n",
+            format_count(count as u64, "file")
+        ));
+    }
+}
+
+/// Splits the entries of a node into those on disks that can spare their space, and the others, of which it warns.
+fn split_by_room(
+    config: &EngineConfig,
+    entries: Vec<PathBuf>,
+    manifest: &Manifest,
+) -> Result<(Vec<PathBuf>, Vec<PathBuf>), CommandError> {
+    let mut disks = HashMap::new();
+    // Otherwise a job that restores every night would fill the disk in small steps.
+    for path in earlier_kept_directories(config) {
+        find_disk(&mut disks, config, &path)?.kept += allocated_bytes(&path);
+    }
+
+    let restored = file_lengths(config, manifest);
+    for path in &entries {
+        let disk = find_disk(&mut disks, config, path)?;
+        if is_in_store(config, path) || may_be_only_copy(path, &restored) {
+            disk.kept += allocated_bytes(path);
+        } else if path.symlink_metadata()?.nlink() == 1 {
+            disk.free += allocated_bytes(path);
         }
     }
-    Ok(space.suffices())
+
+    let mut kept = Vec::new();
+    let mut deleted = Vec::new();
+    for path in entries {
+        if find_disk(&mut disks, config, &path)?.suffices() {
+            kept.push(path);
+        } else {
+            deleted.push(path);
+        }
+    }
+
+    let full_directories: Vec<_> = [&config.data_dir, &config.wal_dir, &config.meta_dir]
+        .into_iter()
+        .filter(|directory| deleted.iter().any(|path| path.starts_with(directory)))
+        .map(|directory| directory.to_string_lossy())
+        .collect();
+    if !full_directories.is_empty() {
+        warn(&format!(
+            "warning: the disk is too full to keep the replaced files in {}, so they are deleted, with any points in them \
+             that were written since the backup",
+            full_directories.join(" and ")
+        ));
+    }
+    Ok((kept, deleted))
+}
+
+/// The file system of an entry, among `disks`, which are listed by their device.
+fn find_disk<'a>(
+    disks: &'a mut HashMap<u64, DiskSpace>,
+    config: &EngineConfig,
+    path: &Path,
+) -> io::Result<&'a mut DiskSpace> {
+    // The entry may be a link to another disk. On an overlay, files also have other devices than their directories.
+    let directory = path.parent().unwrap_or(path);
+    Ok(match disks.entry(directory.metadata()?.dev()) {
+        Entry::Occupied(known) => known.into_mut(),
+        Entry::Vacant(unknown) => {
+            let disk = rustix::fs::statvfs(directory)?;
+            unknown.insert(DiskSpace {
+                total: disk.f_blocks.saturating_mul(disk.f_frsize),
+                free: disk.f_bavail.saturating_mul(disk.f_frsize),
+                reserved: config.disk_free_bytes_min,
+                kept: 0,
+            })
+        }
+    })
 }
 
 fn is_in_store(config: &EngineConfig, path: &Path) -> bool {
@@ -89,20 +166,26 @@ fn is_in_store(config: &EngineConfig, path: &Path) -> bool {
         .any(|directory| path.parent() == Some(directory))
 }
 
-/// The size of what earlier commands have moved aside, as far as it can be read.
-fn earlier_kept_bytes(config: &EngineConfig) -> u64 {
-    let is_kept = |entry: &walkdir::DirEntry| {
-        entry.depth() != 1
-            || entry
+/// What earlier commands have moved aside, as far as it can be read.
+fn earlier_kept_directories(config: &EngineConfig) -> impl Iterator<Item = PathBuf> {
+    [&config.data_dir, &config.wal_dir, &config.meta_dir]
+        .into_iter()
+        .flat_map(|directory| fs::read_dir(directory).into_iter().flatten().flatten())
+        .filter(|entry| {
+            entry
                 .file_name()
                 .to_string_lossy()
                 .starts_with(REPLACED_DIR)
-    };
+        })
+        .map(|entry| entry.path())
+}
 
-    [&config.data_dir, &config.wal_dir, &config.meta_dir]
+/// The space that a file or a directory takes, as far as it can be read. A length would miss what RocksDB preallocates.
+fn allocated_bytes(path: &Path) -> u64 {
+    WalkDir::new(path)
+        .follow_root_links(false)
         .into_iter()
-        .flat_map(|directory| WalkDir::new(directory).into_iter().filter_entry(is_kept))
-        .filter_map(|entry| Some(entry.ok()?.metadata().ok()?.len()))
+        .filter_map(|entry| Some(entry.ok()?.path().symlink_metadata().ok()?.blocks() * 512))
         .sum()
 }
 
@@ -156,7 +239,16 @@ pub(super) fn move_node_aside(
     manifest: &Manifest,
     source: &str,
 ) -> Result<Vec<PathBuf>, CommandError> {
-    let entries = node_entries(config)?;
+    move_aside(config, &node_entries(config)?, manifest, source)
+}
+
+/// Like [`move_node_aside`], for some of the node's entries.
+fn move_aside(
+    config: &EngineConfig,
+    entries: &[PathBuf],
+    manifest: &Manifest,
+    source: &str,
+) -> Result<Vec<PathBuf>, CommandError> {
     let in_directory = |directory: &Path| -> Vec<&PathBuf> {
         entries
             .iter()
@@ -167,14 +259,16 @@ pub(super) fn move_node_aside(
     let catalog = in_directory(&config.meta_dir);
 
     let restored = file_lengths(config, manifest);
-    let (files, disposable): (Vec<PathBuf>, Vec<PathBuf>) = entries
+    let (files, mut disposable): (Vec<PathBuf>, Vec<PathBuf>) = entries
         .iter()
         .filter(|path| !is_in_store(config, path))
         .cloned()
         .partition(|path| may_be_only_copy(path, &restored));
 
     let mut directories = Vec::new();
-    if !files.is_empty() || !wal.is_empty() {
+    if files.is_empty() && !may_have_points(config, &wal)? {
+        disposable.extend(wal.into_iter().cloned());
+    } else {
         fs::create_dir_all(&config.data_dir)?;
         let node_dir = create_numbered_directory(&config.data_dir, REPLACED_DIR)?;
         let wal_dir = create_numbered_directory(&config.wal_dir, REPLACED_DIR)?;
@@ -202,6 +296,17 @@ pub(super) fn move_node_aside(
 
     remove_entries(config, &disposable)?;
     Ok(directories)
+}
+
+/// Returns false if `wal`, which lists the files in the WAL's directory, has nothing for a merge.
+fn may_have_points(config: &EngineConfig, wal: &[&PathBuf]) -> io::Result<bool> {
+    // A corrupt WAL leaves such copies, whose entries the present one lacks.
+    let is_copy = |path: &&PathBuf| {
+        path.is_dir() || path.extension().is_some_and(|suffix| suffix == "damaged")
+    };
+
+    Ok(!wal.is_empty()
+        && (wal.iter().any(is_copy) || !is_empty_wal(&config.wal_dir, TempDir::new()?.path())))
 }
 
 fn file_lengths(config: &EngineConfig, manifest: &Manifest) -> HashMap<PathBuf, u64> {

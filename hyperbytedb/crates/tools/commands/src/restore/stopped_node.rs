@@ -88,6 +88,7 @@ pub(super) fn restore_node(command: &RestoreCommand, config: &Config) -> Result<
     let _lock = lock_for_replacement(config, command.force, || explain_refusal(config, manifest))?;
     let config = absolute_engine_config(config);
     let mut replaced = ReplacedCatalog::read(&config, TempDir::new()?.path(), manifest);
+    replaced.resume(&config, manifest)?;
     if config.replication.is_some() {
         // A member's credentials are its cluster's, and its peers have the newer points.
         replaced.own_credentials = None;
@@ -111,16 +112,12 @@ pub(super) fn restore_node(command: &RestoreCommand, config: &Config) -> Result<
         command.on_damage(),
     )?;
     let mut manifest = skipped.remove_from(manifest);
-    let credentials_report = replaced
-        .own_credentials
-        .as_ref()
-        .filter(|credentials| credentials.has_admin())
-        .map(|credentials| choose_credentials(command, name, credentials, &mut manifest));
+    let credentials_report = choose_credentials(command, name, &replaced, &mut manifest);
     clear_for_backup(&config, &replaced, &manifest)?;
 
     move_contents(&staging_dir, &config.data_dir)?;
     replaced.replace(&config, &manifest)?;
-    print(&credentials_report.unwrap_or_default());
+    print(&credentials_report);
     // The replaced catalog proves nothing: a start on a new machine creates one, even if it is refused.
     if bucket.is_some() && command.force {
         warn(&explain_bucket_loss(&config));
