@@ -10,6 +10,7 @@ use crate::ddl::delete::watch_tables;
 use crate::ddl::index_cleanup::remove_empty_series;
 use crate::error::Result;
 use crate::files::FileHandle;
+use crate::flush::flush_all;
 use crate::flush_plan::lacks_room_for_holds;
 use crate::rows::hidden::TombstoneFilter;
 use crate::state::{EngineState, PLANNING_GRACE_NS};
@@ -37,6 +38,10 @@ pub(crate) struct ExpiryOutcome {
 /// Removes the files in `scope` from all tables, and returns the first error. A corrupt file does not stop the removal
 /// in other tables.
 pub(crate) fn expire(state: &EngineState, scope: RemovalScope) -> (ExpiryOutcome, Result<()>) {
+    if scope == RemovalScope::DeletedOrExpired {
+        flush_if_expired_series_block_writes(state);
+    }
+
     let _running = state.retention.running.lock();
     state.expiry_holds.set_waived(must_waive_holds(state));
     if let Err(error) = state.catalog.check_writable() {
@@ -61,6 +66,42 @@ pub(crate) fn expire(state: &EngineState, scope: RemovalScope) -> (ExpiryOutcome
         }
     }
     (expired, combined_result)
+}
+
+/// A series stays while it has rows in memory, and their flush may be hours away. That matters only if new series are being
+/// rejected. The flush leaves no expired rows, and clients cannot write any, so the next check does not flush again.
+fn flush_if_expired_series_block_writes(state: &EngineState) {
+    let limit = state.config.series_bytes_max;
+    if limit == 0 || state.series_bytes.get() < limit {
+        return;
+    }
+
+    let mut tables = state.tables();
+    tables.retain(|table| has_expired_rows_in_memory(state, table));
+    if tables.is_empty() {
+        return;
+    }
+
+    // The check waits for the flush, because the next check may be hours away too.
+    match flush_all(state) {
+        Ok(()) => tables.iter().for_each(|table| table.mark_rows_expired()),
+        Err(error) => {
+            tracing::warn!(%error, "cannot flush expired points, so their series stay until a later retention check");
+        }
+    }
+}
+
+fn has_expired_rows_in_memory(state: &EngineState, table: &Table) -> bool {
+    let cutoff = state
+        .policy_for(&table.stored_name)
+        .and_then(|policy| state.removal_cutoff(&table.stored_name, &policy));
+
+    cutoff.is_some_and(|cutoff| {
+        table
+            .read()
+            .unflushed_runs()
+            .any(|run| run.min_time < cutoff)
+    })
 }
 
 /// People also shorten a policy to get space, so a disk that is short cannot wait for the end of a hold.

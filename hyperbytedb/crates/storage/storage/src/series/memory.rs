@@ -13,7 +13,7 @@ pub(crate) const TABLE_BYTES: usize = 3072;
 /// A series' id in the postings of one of its tags.
 pub(crate) const POSTING_BYTES: usize = 6;
 /// The two allocations for the postings of a tag value that has more than one series.
-pub(super) const POSTING_LIST_BYTES: usize = 48;
+pub(crate) const POSTING_LIST_BYTES: usize = 48;
 
 /// A series without its tags: its key, the key's offset, and a slot of the hash table.
 pub(crate) fn series_bytes(key: &[u8]) -> usize {

@@ -228,7 +228,7 @@ impl TagValues {
 }
 
 impl Postings {
-    fn list_bytes(&self) -> usize {
+    pub(crate) fn list_bytes(&self) -> usize {
         match self {
             Postings::One(_) => 0,
             Postings::Many(_) => POSTING_LIST_BYTES,

@@ -11,7 +11,7 @@ use points::special::NAME_TAG;
 use points::{Batch, Table as PointTable, TagSet, Values};
 
 use crate::series::memory::{
-    POSTING_BYTES, TABLE_BYTES, series_bytes, tag_key_bytes, tag_value_bytes,
+    POSTING_BYTES, POSTING_LIST_BYTES, TABLE_BYTES, series_bytes, tag_key_bytes, tag_value_bytes,
 };
 use crate::series::{SeriesIndex, push_key};
 use crate::state::EngineState;
@@ -264,6 +264,8 @@ struct TableAdditions {
     keys: HashSet<Vec<u8>>,
     /// The values that are not stored yet, by tag key.
     values: BTreeMap<String, HashSet<String>>,
+    /// The values that get their second series, by tag key.
+    shared_values: BTreeMap<String, HashSet<String>>,
 }
 
 impl TableAdditions {
@@ -344,6 +346,7 @@ impl TableAdditions {
 
         for (tag, value) in &tags.0 {
             if self.has_value(index, tag, value) {
+                bytes += self.share_value(index, tag, value);
                 continue;
             }
             if self.value_count(index, tag) == 0 {
@@ -356,6 +359,25 @@ impl TableAdditions {
                 .insert(value.clone());
         }
         bytes
+    }
+
+    /// Notes a further series of a known value, and returns the bytes of the list that its second series needs.
+    fn share_value(&mut self, index: &SeriesIndex, tag: &str, value: &str) -> usize {
+        let has_list = index
+            .tag_index()
+            .values(tag)
+            .and_then(|values| values.get(value))
+            .is_some_and(|postings| postings.list_bytes() > 0);
+        let shared = self.shared_values.get(tag);
+        if has_list || shared.is_some_and(|values| values.contains(value)) {
+            return 0;
+        }
+
+        self.shared_values
+            .entry(tag.to_string())
+            .or_default()
+            .insert(value.to_string());
+        POSTING_LIST_BYTES
     }
 
     fn has_value(&self, index: &SeriesIndex, tag: &str, value: &str) -> bool {

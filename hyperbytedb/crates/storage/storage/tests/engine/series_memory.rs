@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use points::calendar::HOUR_NS;
 use points::line_protocol::{DecodeOptions, decode};
@@ -30,6 +31,8 @@ impl Node {
     fn open(directory: &Path, series_bytes_max: usize) -> Self {
         let mut config = EngineConfig::in_directory(directory);
         config.series_bytes_max = series_bytes_max;
+        // The hours that pass in these tests must start no flush.
+        config.flush_age = Duration::from_hours(100);
         let clocks = ManualClocks::new(NOW_NS);
         let engine = Engine::open_with(config, clocks.environment()).unwrap();
 
@@ -100,8 +103,12 @@ fn host(number: usize) -> String {
 
 #[test]
 fn new_series_are_rejected_at_the_limit_wherever_their_ids_are() {
-    let shapes: [fn(usize) -> String; 4] = [
+    let shapes: [fn(usize) -> String; 5] = [
         host,
+        |number| {
+            let pair = number / 2;
+            format!("m,a={pair},b={pair},c={pair},d={pair},e={pair},f={pair},host={number}")
+        },
         |number| format!("m,host={number:0900}"),
         |number| format!("m,key{number}=a"),
         |number| format!("m{number}"),
@@ -149,6 +156,23 @@ fn every_removal_of_series_lifts_the_rejection_although_a_reader_holds_their_tab
         node.engine.wait_until_idle();
 
         assert_eq!(node.write("other", 0..1), 0, "removal {number}");
+    }
+}
+
+#[test]
+fn retention_check_flushes_expired_points_only_if_their_series_fill_the_memory() {
+    for (hosts, is_flushed) in [(0..3, false), (MANY, true)] {
+        let directory = tempfile::tempdir().unwrap();
+        let node = Node::open(directory.path(), LIMIT_BYTES);
+        node.write("db", hosts);
+        node.engine.expire().unwrap();
+        assert!(node.table().has_unflushed_points());
+
+        node.clocks.advance(3 * HOUR_NS);
+        node.engine.expire().unwrap();
+
+        assert_eq!(node.table().has_unflushed_points(), !is_flushed);
+        assert_eq!(node.write("other", 0..1), 0);
     }
 }
 
