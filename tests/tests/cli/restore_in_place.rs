@@ -148,10 +148,7 @@ fn grants_follow_a_rename_and_come_from_the_backup_only_for_a_dropped_database()
          ALTER DATABASE renamed RENAME TO other; GRANT WRITE ON other TO u; CREATE DATABASE newer; GRANT ALL ON newer TO u; \
          CREATE USER later WITH PASSWORD 'pw'; GRANT WRITE ON recreated TO later",
     );
-    let buckets = call(client, "root:old", "GET", "buckets", &json!({}));
-    let mut buckets = buckets["buckets"].as_array().unwrap().iter();
-    let bucket = buckets.find(|bucket| bucket["name"].as_str().unwrap().starts_with("recreated"));
-    let resource = json!({ "type": "buckets", "id": bucket.unwrap()["id"] });
+    let resource = json!({ "type": "buckets", "name": "recreated/autogen" });
     let body = json!({ "permissions": [{ "action": "write", "resource": resource }] });
     call(client, "root:old", "POST", "authorizations", &body);
     node.stop();

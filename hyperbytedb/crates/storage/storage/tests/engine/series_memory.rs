@@ -166,12 +166,13 @@ fn retention_check_flushes_expired_points_only_if_their_series_fill_the_memory()
         let node = Node::open(directory.path(), LIMIT_BYTES);
         node.write("db", hosts);
         node.engine.expire().unwrap();
-        assert!(node.table().has_unflushed_points());
+        let table = node.table();
+        assert!(table.has_unflushed_points());
 
         node.clocks.advance(3 * HOUR_NS);
         node.engine.expire().unwrap();
 
-        assert_eq!(node.table().has_unflushed_points(), !is_flushed);
+        assert_eq!(table.has_unflushed_points(), !is_flushed);
         assert_eq!(node.write("other", 0..1), 0);
     }
 }
