@@ -278,6 +278,28 @@ fn roll_up_that_is_the_source_of_another_one_is_not_advised_as_raw_points() {
 }
 
 #[test]
+fn archive_that_no_job_fills_is_not_advised_as_raw_points() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    let client = node.client();
+    client.run("CREATE RETENTION POLICY imported ON d DURATION INF REPLICATION 1");
+    client.run("CREATE CONTINUOUS QUERY hourly ON d BEGIN SELECT mean(v) AS v INTO archive.m FROM m GROUP BY time(1h) END");
+    write_to_archive(client, "m");
+    let line = format!("m v=1 {START_S}000000000");
+    client
+        .send("POST", "/write?db=d&rp=imported", &[], line)
+        .unwrap();
+
+    let error = client.query_error("d", &format!("DELETE FROM m {OLD}"));
+    delete(client, advice::find(&error, "DELETE"));
+
+    assert_eq!(
+        ["m", "archive.m", "imported.m"].map(|source| count(client, source)),
+        [0, 1, 1]
+    );
+}
+
+#[test]
 fn roll_up_in_a_mapped_bucket_is_spared_too() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);

@@ -278,6 +278,17 @@ fn restore_that_is_killed_lets_no_node_start_and_keeps_the_credentials_when_repe
 
         let refusal = sandbox.run_until_exit().output;
         assert!(refusal.contains("a restore was interrupted"), "{refusal}");
+        // The repeated restore would undo what these change.
+        for command in [
+            &["reset-password", "root"][..],
+            &["recover", "--from", "files", "--force"],
+        ] {
+            let (succeeded, refusal) = sandbox.run_with_config(command);
+            assert!(
+                !succeeded && refusal.contains("a restore was interrupted"),
+                "{refusal}"
+            );
+        }
         let output = restore(&sandbox);
 
         let node = sandbox.start();

@@ -6,7 +6,7 @@ mod old_files;
 mod recover;
 mod restore;
 mod restore_from_bucket;
-pub(crate) mod unfinished;
+mod unfinished;
 
 pub use crate::damage::find_bad_sector;
 pub use crate::files::{ChecksumWriter, EVICTED_SUFFIX};

@@ -60,7 +60,6 @@ use crossbeam_channel::{Sender, bounded, unbounded};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
-use crate::backup::unfinished::check_no_restore_interrupted;
 use crate::ballast::Ballast;
 use crate::catalog::applied::AppliedState;
 use crate::catalog::{Catalog, CatalogIdentity};
@@ -81,7 +80,7 @@ use crate::flush::schedule::flush_if_due;
 use crate::flush::truncate::truncate_before_stop;
 use crate::flush::worker::flush_loop;
 use crate::flush_plan::full_disk;
-use crate::kv::{check_no_swap_interrupted, check_stores_unmixed};
+use crate::kv::{check_no_restore_interrupted, check_no_swap_interrupted, check_stores_unmixed};
 use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
 use crate::purge::{PurgeBarrier, purge_loop};
@@ -352,6 +351,22 @@ impl Engine {
     /// Waits up to `DELETE_CLEANUP_TIMEOUT` until the series index reflects all earlier deletes.
     pub fn await_deletes(&self) {
         self.state.deletes.wait(DELETE_CLEANUP_TIMEOUT);
+    }
+
+    /// Like [`Engine::await_deletes`], with a shorter limit. It returns at once unless a delete in this database is still
+    /// to be reflected, because the cleanup of another one may have to wait for S3.
+    pub fn await_deletes_in(&self, database: &str, timeout: Duration) {
+        let has_pending = self.with_schema(|schema| {
+            let record = schema.databases.get(database);
+            let tombstones =
+                record.map_or(&[][..], |record| schema.tombstones(record.stored_name()));
+            tombstones
+                .iter()
+                .any(|tombstone| !tombstone.is_index_cleaned())
+        });
+        if has_pending {
+            self.state.deletes.wait(timeout);
+        }
     }
 
     /// Lets the caller wait until the replaced and deleted files that nobody holds now are gone from the disk. That includes

@@ -166,7 +166,7 @@ pub enum StorageError {
     #[error(
         "a restore was interrupted, so the node has only a part of its data. Repeat that `hyperbytedb restore` command \
          with --force. Only if you have no backup any more, remove {path}, which has the node's users and tokens, and see \
-         docs/repair/catalog.md"
+         docs/repair/catalog.md; the node's files may then be in the folders .restoring and .replaced-N of its directories"
     )]
     InterruptedRestore { path: PathBuf },
     #[error(

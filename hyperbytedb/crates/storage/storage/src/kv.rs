@@ -9,6 +9,7 @@ mod mixture;
 mod salvage;
 mod swap;
 mod tuning;
+mod unfinished_restore;
 
 use std::io::Error;
 use std::path::{Path, PathBuf};
@@ -32,6 +33,7 @@ pub use self::mixture::{check_stores_unmixed, is_mixed, use_newest_manifest};
 pub use self::salvage::salvage_wal_records;
 pub use self::swap::{SwapPhase, check_no_swap_interrupted};
 pub use self::tuning::KvPurpose;
+pub use self::unfinished_restore::{UNFINISHED_RESTORE_FILE, check_no_restore_interrupted};
 
 type Database = DBWithThreadMode<MultiThreaded>;
 

@@ -129,6 +129,7 @@ pub use files::{
 };
 pub use formats::FormatVersions;
 pub use ids::{CatalogId, WalId};
+pub use kv::check_no_restore_interrupted;
 pub use lock::{DirectoryLock, LOCK_FILE};
 pub use memtable::run::SortedRun;
 pub use metrics::BackgroundStats;

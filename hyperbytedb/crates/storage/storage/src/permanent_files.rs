@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::backup::unfinished::UNFINISHED_RESTORE_FILE;
 use crate::ballast::BALLAST_FILE;
+use crate::kv::UNFINISHED_RESTORE_FILE;
 use crate::lock::LOCK_FILE;
 
 /// Returns true for a file that stays when the WAL, the catalog or the data files around it are replaced.

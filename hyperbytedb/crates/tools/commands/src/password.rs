@@ -96,6 +96,7 @@ fn reset(
     hasher: PasswordHasher,
 ) -> Result<(), CommandError> {
     let engine = engine_config(config);
+    storage::check_no_restore_interrupted(&engine)?;
     check_catalog(&engine.meta_dir)?;
     let hash = hasher(&new_password(command.password_file.as_deref())?)?;
     let name = &command.name;

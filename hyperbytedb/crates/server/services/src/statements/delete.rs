@@ -12,6 +12,7 @@ mod slips;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use auth::{Permit, ScopedStatement, deletes_from_default_bucket};
 use change_log::{describe_refused, log_refusal};
@@ -23,7 +24,7 @@ use regex::Regex;
 use replication::{Duty, ReplicationError, check_duty};
 use storage::{Engine, MeasurementScope, SchemaChange, SeriesPredicate, Table, TimeSpan};
 
-use self::keys::{check_keys_are_known, guard_absent_tags, refers_to_field};
+use self::keys::{check_keys_are_known, depends_on_known_tags, guard_absent_tags, refers_to_field};
 use self::name_condition::NameCondition;
 use self::predicate::{stored_pattern, to_predicate};
 use self::request_policy::NamedPolicies;
@@ -33,6 +34,9 @@ use super::schema::{SchemaContext, current_database};
 
 /// InfluxDB's message, which names the first shard that the delete visits.
 const FIELDS_UNSUPPORTED: &str = "shard 1: fields not supported in WHERE clause during deletion";
+
+/// The longest time for which a delete waits until the index reflects the earlier ones.
+const INDEX_WAIT: Duration = Duration::from_secs(5);
 
 /// What one tombstone removes.
 #[derive(Clone)]
@@ -66,11 +70,26 @@ pub(super) fn execute(
     context: &QueryContext,
 ) -> Result<(), QueryError> {
     let engine = schema_context.engine;
+
+    // For a moment, the index still has the series that an earlier delete has emptied. They must neither cause a refusal,
+    // nor make a key count as a tag.
+    let deadline = Instant::now() + INDEX_WAIT;
+    let await_index = || {
+        let remaining = deadline.saturating_duration_since(Instant::now());
+        engine.await_deletes_in(&context.database, remaining);
+    };
+    if series_to_delete(statement)?
+        .condition
+        .as_ref()
+        .is_some_and(depends_on_known_tags)
+    {
+        await_index();
+    }
+
     let prepare = || plan_and_guard(statement, permit, schema_context, context);
     let deletes = prepare()
-        // The index may still have series that an earlier delete has emptied, and they are no reason for a refusal.
         .or_else(|_| {
-            engine.await_deletes();
+            await_index();
             prepare()
         })
         // The error comes with status 200, which a nightly job takes for success. So the log says it too.

@@ -15,9 +15,7 @@ use super::credentials::StoredCredentials;
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::ids::CatalogId;
-
-/// The name of the file, which lies beside the catalog.
-pub(crate) const UNFINISHED_RESTORE_FILE: &str = "unfinished-restore.json";
+use crate::kv::UNFINISHED_RESTORE_FILE;
 
 /// What outlasts the replaced catalog.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -33,6 +31,12 @@ impl UnfinishedRestore {
         match fs::read(&path).and_then(|json| Ok(serde_json::from_slice(&json)?)) {
             Ok(unfinished) => Ok(Some(unfinished)),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(StorageError::io(
+                "an interrupted restore has saved the users and tokens as another user; repeat it as that user, for \
+                 example with sudo, who can read",
+                path,
+                error,
+            )),
             Err(error) => Err(StorageError::io(
                 "cannot read the users and tokens that an interrupted restore has saved; to take those of the backup, remove",
                 path,
@@ -56,10 +60,11 @@ impl UnfinishedRestore {
     }
 
     fn write_to(&self, path: &Path) -> io::Result<()> {
+        // An interrupted restore by root may have left one, which the directory's owner can remove but not open.
+        let _may_not_exist = fs::remove_file(path);
         let mut file = File::options()
             .write(true)
-            .create(true)
-            .truncate(true)
+            .create_new(true)
             .mode(0o600)
             .open(path)?;
         file.write_all(&serde_json::to_vec(self)?)?;
@@ -79,13 +84,4 @@ impl UnfinishedRestore {
 
 fn file_path(config: &EngineConfig) -> PathBuf {
     config.meta_dir.join(UNFINISHED_RESTORE_FILE)
-}
-
-/// Fails if a restore has replaced only a part of the node.
-pub(crate) fn check_no_restore_interrupted(config: &EngineConfig) -> Result<()> {
-    let path = file_path(config);
-    if is_visible(&path) {
-        return Err(StorageError::InterruptedRestore { path });
-    }
-    Ok(())
 }

@@ -95,6 +95,7 @@ fn recover_from_files(
     has_bucket: bool,
     force: bool,
 ) -> Result<(), CommandError> {
+    storage::check_no_restore_interrupted(config)?;
     match examine(config)? {
         Contents::Node => {}
         Contents::Foreign(file) => return Err(foreign_error(&file)),

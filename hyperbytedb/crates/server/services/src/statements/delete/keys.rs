@@ -37,8 +37,6 @@ pub(super) fn guard_absent_tags(
             continue;
         }
 
-        // A tag counts only if a series with points has it.
-        engine.await_deletes();
         let mut tables = Vec::new();
         for delete in &*group {
             tables.extend(delete.tables(engine)?);
@@ -297,6 +295,14 @@ pub(super) fn check_keys_are_known(
         }
     }
     Ok(())
+}
+
+/// Returns true if [`guard_absent_tags`] may have to know which measurements have a tag.
+pub(super) fn depends_on_known_tags(condition: &Expr) -> bool {
+    condition.any(|part| {
+        to_comparison(part)
+            .is_some_and(|comparison| matches_absent_tag(&comparison).unwrap_or(true))
+    })
 }
 
 fn may_match_absent_tag(condition: &Expr) -> bool {

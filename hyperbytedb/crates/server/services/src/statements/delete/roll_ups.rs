@@ -64,9 +64,10 @@ pub(super) fn check_roll_ups(
         return Ok(());
     };
 
-    // A roll-up can be the source of another one, and is no raw data for that.
+    // A roll-up can be the source of another one, and is no raw data for that. A policy that no job reads may be an archive.
     let raw: BTreeSet<&String> = reached
         .iter()
+        .filter(|(policy, _)| links.iter().any(|(source, _)| source == policy))
         .filter(|(policy, _)| links.iter().all(|(_, target)| target != policy))
         .map(|(_, name)| name)
         .collect();
