@@ -29,10 +29,10 @@ const heading = (page, name) => page.getByRole('heading', { name, exact: true })
 export const seriesRow = (page, name) => card(page, name).locator('tbody tr')
 
 /** The form has saved once it has made way for the list. */
-export async function save(page, action) {
+export async function save(page, action, { isPaused = false } = {}) {
   // Without this run, the alert's schedule would do the same work within the deadline.
-  const firstRun = page.waitForRequest((request) => request.method() === 'POST' && request.url().endsWith('/runs'))
-  await Promise.all([firstRun, button(page, action).click()])
+  const isRun = (request) => request.method() === 'POST' && request.url().endsWith('/runs')
+  await Promise.all([isPaused || page.waitForRequest(isRun), button(page, action).click()])
   await heading(page, 'Alerts').waitFor()
 }
 

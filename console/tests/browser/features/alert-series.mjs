@@ -241,7 +241,7 @@ export const alert_that_is_stored_ignores_state_tags_only_once_its_owner_agrees 
 
     await button(page, 'Ignore these tags').click()
     await preview(page).getByText('2 series match.').waitFor()
-    await save(page, 'Save')
+    await save(page, 'Save', { isPaused: true })
     match((await alertTasks(node))[0].flux, /ignoreTags: \["result", "status_code"\]/)
   })
 
