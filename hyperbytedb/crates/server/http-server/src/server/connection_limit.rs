@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use ::metrics::gauge;
@@ -24,6 +24,8 @@ pub struct ConnectionLimit {
     free: Arc<Semaphore>,
     connections_max: usize,
     next_id: AtomicU64,
+    /// How many permits the last batch of closed connections has yet to supply.
+    promised: AtomicUsize,
     open: Mutex<HashMap<u64, Arc<ConnectionActivity>>>,
 }
 
@@ -43,6 +45,7 @@ impl ConnectionLimit {
             free: Arc::new(Semaphore::new(connections_max)),
             connections_max,
             next_id: AtomicU64::new(0),
+            promised: AtomicUsize::new(0),
             open: Mutex::new(HashMap::new()),
         })
     }
@@ -54,15 +57,23 @@ impl ConnectionLimit {
             if let Ok(permit) = self.free.clone().try_acquire_owned() {
                 return self.new_permit(permit);
             }
-            self.close_idle();
+            // On a busy machine, a batch closes one by one. Asking another batch for each new connection would close all.
+            if self.promised.load(Ordering::Relaxed) == 0 {
+                self.close_idle();
+            }
             let freed = self.free.clone().acquire_owned();
             if let Ok(Ok(permit)) = tokio::time::timeout(IDLE_CLOSE_WAIT, freed).await {
                 return self.new_permit(permit);
             }
+            self.promised.store(0, Ordering::Relaxed);
         }
     }
 
     fn new_permit(self: &Arc<Self>, permit: OwnedSemaphorePermit) -> ConnectionPermit {
+        self.promised
+            .update(Ordering::Relaxed, Ordering::Relaxed, |count| {
+                count.saturating_sub(1)
+            });
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let activity = Arc::new(ConnectionActivity::new(Instant::now()));
         ConnectionPermit {
@@ -91,6 +102,7 @@ impl ConnectionLimit {
         for (_, activity) in idle.iter().take(count) {
             activity.request_close();
         }
+        self.promised.store(count, Ordering::Relaxed);
     }
 
     /// The number of open connections.
@@ -132,6 +144,36 @@ impl Drop for ConnectionPermit {
 mod tests {
     use super::*;
     use crate::server::activity::RequestKind;
+
+    /// The clock stands still unless all tasks wait, so no wait for a permit times out.
+    #[tokio::test(start_paused = true)]
+    async fn no_further_batch_is_closed_while_the_last_one_closes_one_by_one() {
+        const BATCH: usize = 4;
+        let limit = ConnectionLimit::new(BATCH * IDLE_CLOSE_DIVISOR);
+        let mut open = Vec::new();
+        for _ in 0..BATCH * IDLE_CLOSE_DIVISOR {
+            let connection = limit.acquire().await.activate();
+            connection.activity.begin_request(RequestKind::Other);
+            connection.activity.end_request(Instant::now());
+            open.push(connection);
+        }
+        let is_asked =
+            |connection: &ConnectionPermit| connection.activity.closable_since().is_none();
+
+        let mut accepted = Vec::new();
+        for _ in 0..BATCH {
+            let close_one =
+                async { drop(open.swap_remove(open.iter().position(is_asked).unwrap())) };
+            accepted.push(tokio::join!(biased; limit.acquire(), close_one).0);
+        }
+
+        assert_eq!(
+            open.iter()
+                .filter(|connection| is_asked(connection))
+                .count(),
+            0
+        );
+    }
 
     #[tokio::test]
     async fn longest_idle_connection_is_closed_when_the_limit_is_reached() {
