@@ -239,8 +239,8 @@ fn key_of_a_dropped_series_is_freed_only_when_its_reader_has_finished() {
     let directory = tempfile::tempdir().unwrap();
     let node = Node::open(directory.path(), 0);
     node.write("db", 0..10);
-    let held = node.table();
-    let key = held.series_key(0);
+    let reader = node.table();
+    let key = reader.series_key(0);
 
     delete(&node.engine, "m", &host_predicate("0"), TimeSpan::ALL).unwrap();
     node.engine.flush().unwrap();
@@ -248,9 +248,9 @@ fn key_of_a_dropped_series_is_freed_only_when_its_reader_has_finished() {
     node.clocks.advance(HOUR_NS / 30);
     delete(&node.engine, "m", &host_predicate("1"), TimeSpan::ALL).unwrap();
     node.engine.wait_until_idle();
-    assert_eq!(held.series_key(0), key);
+    assert_eq!(reader.series_key(0), key);
 
-    drop(held);
+    drop(reader);
     node.wait_until_first_key_is_freed();
 }
 

@@ -91,7 +91,7 @@ fn real_names(bucket: &Bucket<'_>) -> Policy {
 
 /// The policies that a request for `database` can name, also through mappings, each with such a name.
 fn policy_names(database: &str, schema: &Schema) -> BTreeMap<Policy, String> {
-    let own = schema
+    let policies = schema
         .databases
         .get(database)
         .into_iter()
@@ -100,7 +100,8 @@ fn policy_names(database: &str, schema: &Schema) -> BTreeMap<Policy, String> {
         .mappings_for_database(database)
         .map(|(mapping, _)| &mapping.policy);
 
-    own.map(|policy| &policy.name)
+    policies
+        .map(|policy| &policy.name)
         .chain(mapped)
         .filter_map(|name| {
             Some((
