@@ -8,6 +8,8 @@ use std::fmt;
 
 use flux_syntax::{Position, Span, SyntaxError};
 
+use crate::vector::Type;
+
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
@@ -69,6 +71,16 @@ impl Error {
         Self::script(
             "the sum of these integers does not fit 64 bits: convert them first, with toFloat() or with float() in map()",
         )
+    }
+
+    /// The error for any other result that does not fit the type of its integers.
+    #[cold]
+    pub(crate) fn integer_overflow(operation: &str, kind: Type) -> Self {
+        Self::script(format!(
+            "the result of {operation} does not fit the 64 bits of the type {}: convert the integers first, with toFloat() \
+             or with float() in map()",
+            kind.name()
+        ))
     }
 
     /// Wraps an error of the node, which passes through the interpreter unchanged.

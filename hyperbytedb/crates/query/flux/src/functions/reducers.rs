@@ -194,6 +194,16 @@ fn stddev(rows: ValidRows<'_>, values: &[f64], is_sample: bool) -> Option<f64> {
     (count > 0.0).then(|| (squares / (count - f64::from(is_sample))).sqrt())
 }
 
+/// The number that one of the [`Vector::ints`] stands for.
+#[inline]
+pub(super) fn widen(bits: i64, is_unsigned: bool) -> i128 {
+    if is_unsigned {
+        bits.cast_unsigned().into()
+    } else {
+        bits.into()
+    }
+}
+
 /// A sum of integers, which may leave their 64 bits on the way.
 pub(super) struct IntegerSum {
     total: i128,
@@ -211,11 +221,7 @@ impl IntegerSum {
     /// Adds one of the [`Vector::ints`].
     #[inline]
     pub fn add(&mut self, bits: i64) {
-        self.total += if self.is_unsigned {
-            i128::from(bits.cast_unsigned())
-        } else {
-            i128::from(bits)
-        };
+        self.total += widen(bits, self.is_unsigned);
     }
 
     /// The sum in the form of [`Vector::ints`]; `None` if it does not fit.
@@ -447,7 +453,11 @@ impl Reduce {
                             - rows.map(|row| ranks[row]).min()?,
                     )
                 };
-                Vector::from_options(kind, ranges.map(spread)?)
+                let spreads = ranges.map(spread)?;
+                if kind == Type::Int && spreads.iter().flatten().any(|it| it.cast_signed() < 0) {
+                    return Err(Error::integer_overflow("spread()", kind));
+                }
+                Vector::from_options(kind, spreads)
             }
             _ => self.aggregate_floats(&ranges, &values.floats(table.rows), weights.as_deref()),
         };

@@ -3,10 +3,12 @@
 //! They take the rows in the table's order and never sort. `derivative` and `interpolate.linear` fail if time goes
 //! back.
 
+use std::ops::Sub;
+
 use super::Function;
 use super::arguments::{ColumnNames, PositiveCount, PositiveDuration};
 use super::declare::declare;
-use super::reducers::IntegerSum;
+use super::reducers::{IntegerSum, widen};
 use crate::error::{Error, Result};
 use crate::stream::Stream;
 use crate::stream::{Input, Operation, Tables, each_table};
@@ -162,39 +164,48 @@ struct Difference {
 }
 
 impl Difference {
-    fn differences<T: Copy + Default + PartialOrd>(
+    /// The result of each row. `value` returns the number in a row that is not null.
+    fn differences<T: Copy + Default + PartialOrd + Sub<Output = T>>(
         self,
         column: &Vector,
-        values: &[T],
-        subtract: fn(T, T) -> T,
-    ) -> Vec<Option<T>> {
+        rows: usize,
+        value: impl Fn(usize) -> T,
+    ) -> impl Iterator<Item = Option<T>> {
         let zero = T::default();
-        let difference = |pair: Option<(usize, Option<usize>)>| match pair? {
+        let difference = move |pair: Option<(usize, Option<usize>)>| match pair? {
             (_, None) => (self.keeps_first && self.initial_zero).then_some(zero),
-            (row, Some(previous)) => match subtract(values[row], values[previous]) {
+            (row, Some(previous)) => match value(row) - value(previous) {
                 change if change >= zero || !self.non_negative => Some(change),
                 // A change of NaN counts as a decrease.
-                _ => Some(values[row]).filter(|&value| self.initial_zero && value >= zero),
+                _ => Some(value(row)).filter(|&value| self.initial_zero && value >= zero),
             },
         };
-        with_previous(column, 0..values.len())
+        with_previous(column, 0..rows)
             .map(difference)
             .skip(usize::from(!self.keeps_first))
-            .collect()
+    }
+
+    /// The differences of both kinds of integers are signed.
+    fn integer_differences(self, column: &Vector, rows: usize) -> Result<Vector> {
+        let bits = column.ints(rows);
+        let is_unsigned = column.kind() == Type::UInt;
+        let changes: Vec<_> = self
+            .differences(column, rows, |row| widen(bits[row], is_unsigned))
+            .map(|change| change.map(i64::try_from).transpose())
+            .collect::<Result<_, _>>()
+            .map_err(|_| Error::integer_overflow("difference()", Type::Int))?;
+        Vector::from_options(Type::Int, changes)
     }
 
     fn apply(self, table: Table, names: &[Name]) -> Result<Table> {
         let mut result = table.slice(usize::from(!self.keeps_first).min(table.rows)..table.rows)?;
         for Column { name, values, .. } in numeric_columns(&table, names)? {
-            let changes = match values.kind() {
-                Type::Float => Vector::from_options(
-                    Type::Float,
-                    self.differences(values, &values.floats(table.rows), |one, other| one - other),
-                ),
-                _ => Vector::from_options(
-                    Type::Int,
-                    self.differences(values, &values.ints(table.rows), i64::wrapping_sub),
-                ),
+            let changes = if values.kind() == Type::Float {
+                let floats = values.floats(table.rows);
+                let changes = self.differences(values, table.rows, |row| floats[row]);
+                Vector::from_options(Type::Float, changes)
+            } else {
+                self.integer_differences(values, table.rows)
             };
             result.set(name, changes?);
         }

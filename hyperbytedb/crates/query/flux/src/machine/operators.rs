@@ -1,7 +1,7 @@
 //! The operators on single values, and the typing rules that `vectors` shares.
 //!
 //! Arithmetic needs two operands of the same type, but a comparison accepts any two numbers. A binary operator with a
-//! null operand gives null. Integer arithmetic wraps around.
+//! null operand gives null. Integer arithmetic fails if its result does not fit its type.
 
 use std::cmp::Ordering;
 
@@ -126,7 +126,7 @@ pub(super) fn float_arithmetic(operator: BinaryOperator, left: f64, right: f64) 
     }
 }
 
-/// Computes with two integers of type `kind`, which wrap around. Unsigned ones are given by their bits.
+/// Computes with two integers of type `kind`. Unsigned ones are given by their bits.
 #[inline]
 pub(super) fn integer_arithmetic(
     operator: BinaryOperator,
@@ -134,17 +134,23 @@ pub(super) fn integer_arithmetic(
     left: i64,
     right: i64,
 ) -> Result<i64> {
-    let unsigned = (left.cast_unsigned(), right.cast_unsigned());
-    Ok(match (operator, kind) {
-        (BinaryOperator::Add, _) => left.wrapping_add(right),
-        (BinaryOperator::Subtract, _) => left.wrapping_sub(right),
-        (BinaryOperator::Multiply, _) => left.wrapping_mul(right),
+    let unsigned = |compute: fn(u64, u64) -> Option<u64>| {
+        compute(left.cast_unsigned(), right.cast_unsigned()).map(u64::cast_signed)
+    };
+    let result = match (operator, kind) {
+        (BinaryOperator::Add, Type::UInt) => unsigned(u64::checked_add),
+        (BinaryOperator::Add, _) => left.checked_add(right),
+        (BinaryOperator::Subtract, Type::UInt) => unsigned(u64::checked_sub),
+        (BinaryOperator::Subtract, _) => left.checked_sub(right),
+        (BinaryOperator::Multiply, Type::UInt) => unsigned(u64::checked_mul),
+        (BinaryOperator::Multiply, _) => left.checked_mul(right),
         _ if right == 0 => return Err(Error::script("cannot divide by zero")),
-        (BinaryOperator::Divide, Type::UInt) => (unsigned.0 / unsigned.1).cast_signed(),
-        (BinaryOperator::Divide, _) => left.wrapping_div(right),
-        (_, Type::UInt) => (unsigned.0 % unsigned.1).cast_signed(),
-        _ => left.wrapping_rem(right),
-    })
+        (BinaryOperator::Divide, Type::UInt) => unsigned(u64::checked_div),
+        (BinaryOperator::Divide, _) => left.checked_div(right),
+        (_, Type::UInt) => unsigned(u64::checked_rem),
+        _ => Some(left.wrapping_rem(right)),
+    };
+    result.ok_or_else(|| Error::integer_overflow(operator.symbol(), kind))
 }
 
 /// Applies an operator to two values, neither of which is a vector.
@@ -244,7 +250,12 @@ pub(super) fn unary(operator: UnaryOperator, operand: Value) -> Result<Value> {
         (UnaryOperator::Plus, _) => {
             return Err(Error::script("Flux has no plus sign; leave it out"));
         }
-        (UnaryOperator::Minus, Value::Int(number)) => Value::Int(number.wrapping_neg()),
+        (UnaryOperator::Minus, Value::Int(number)) => Value::Int(integer_arithmetic(
+            BinaryOperator::Subtract,
+            Type::Int,
+            0,
+            number,
+        )?),
         (UnaryOperator::Minus, Value::Float(number)) => Value::Float(-number),
         (UnaryOperator::Minus, Value::Duration(duration)) => Value::Duration(duration.negated()),
         (_, null @ (Value::Null | Value::TypedNull(Type::Int | Type::Float))) => null,

@@ -201,15 +201,13 @@ impl Machine<'_> {
                 operand.floats(rows).iter().map(|number| -number).collect(),
                 nulls,
             ),
-            (UnaryOperator::Minus, Type::Int) => Vector::new(
-                Type::Int,
-                operand
-                    .ints(rows)
-                    .iter()
-                    .map(|number| number.wrapping_neg())
-                    .collect(),
-                nulls,
-            ),
+            (UnaryOperator::Minus, Type::Int) => {
+                return self.binary(
+                    BinaryOperator::Subtract,
+                    Value::Int(0),
+                    operand.clone().into(),
+                );
+            }
             _ => return Err(needs_row_by_row()),
         })
     }

@@ -1,6 +1,7 @@
 //! The functions that the recorded cases do not cover, and how those that are written in Flux meet a script.
 
 mod empty_windows;
+mod integers;
 mod locations;
 mod scalar_functions;
 mod table_functions;

@@ -40,8 +40,16 @@ const DIFFERENCES: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// The cases in which InfluxDB's sum of integers has wrapped around. They must fail.
-const WRAPPED_SUMS: [&str; 1] = ["program-083"];
+/// The cases in which InfluxDB's integers have wrapped around. They must fail.
+const WRAPPED: [&str; 7] = [
+    "language-054",
+    "language-076",
+    "language-083",
+    "language-134",
+    "language-155",
+    "language-227",
+    "program-083",
+];
 
 pub struct Case {
     pub id: String,
@@ -101,9 +109,9 @@ pub fn cases() -> Vec<Case> {
 impl Case {
     /// What is wrong with an answer. A listed difference must differ.
     pub fn problem(&self, got: &Answer) -> Option<String> {
-        if WRAPPED_SUMS.contains(&&*self.id) {
-            let is_refused = matches!(got, Err(error) if error.contains("does not fit 64 bits"));
-            return (!is_refused).then(|| format!("{}: the sum is not refused", self.id));
+        if WRAPPED.contains(&&*self.id) {
+            let is_refused = matches!(got, Err(error) if error.contains("does not fit") && error.contains("toFloat()"));
+            return (!is_refused).then(|| format!("{}: the overflow is not refused", self.id));
         }
 
         let is_listed = DIFFERENCES.iter().any(|(_, ids)| ids.contains(&&*self.id));
