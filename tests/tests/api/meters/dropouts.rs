@@ -19,7 +19,9 @@ pub(super) fn model_changes(readings: impl IntoIterator<Item = (i64, f64)>) -> B
         let zeros = kept.iter().rev().take_while(|value| **value == 0.0).count();
         let mut earlier = kept[..kept.len() - zeros].to_vec();
         earlier.dedup();
-        if let [.., _, level] = earlier[..] {
+        if earlier == [reading] && reading >= 100.0 {
+            kept.truncate(kept.len() - zeros);
+        } else if let [.., _, level] = earlier[..] {
             let mut steps = earlier
                 .windows(2)
                 .rev()

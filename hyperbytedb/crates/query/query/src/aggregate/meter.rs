@@ -3,7 +3,8 @@
 //! Many devices report zeros while they restart. Such zeros are a **dropout**, and are skipped, if the change across them
 //! and the last two changes before them are each under a tenth of the **level**, which is the reading before the zeros.
 //! Equal readings are no change, an earlier dropout counts with the change across it, and a new series needs only one
-//! earlier change. All other zeros are a restart.
+//! earlier change. A series without any must return exactly to a level of at least [`MIN_IDLE_LEVEL`]. All other zeros are
+//! a restart.
 //!
 //! The verdict falls at the first reading after the zeros, which themselves add 0 either way. So no result depends on
 //! later readings. It may depend on any number of earlier ones, which are searched only if the known ones leave it open.
@@ -15,6 +16,9 @@ use influxql::ast::DataType;
 use super::followed::{MeterChange, SeriesPoint, unplanned_type};
 use crate::error::QueryError;
 use crate::expression::value::Value;
+
+/// Below this level, a series that only alternates between zero and one value is taken for pulses, such as 1, 0, 1.
+const MIN_IDLE_LEVEL: u8 = 100;
 
 /// Takes one reading after another, until it has seen enough.
 pub(crate) type ReadingVisitor<'a> = dyn FnMut(&Value) -> Result<ControlFlow<()>, QueryError> + 'a;
@@ -91,6 +95,11 @@ pub(super) trait Amount:
     /// Returns true if a change of this size is under a tenth of the level. No change is small beside a negative level.
     fn is_small_beside(self, level: Self) -> bool {
         self * Self::from(10) < level
+    }
+
+    /// Returns true if this reading after some zeros makes them a dropout although the series has never changed.
+    fn resumes_idle_level(self, level: Self) -> bool {
+        self == level && level >= Self::from(MIN_IDLE_LEVEL)
     }
 }
 
@@ -234,7 +243,9 @@ impl<T: Amount> Readings<T> {
                 && changes.are_small(changes.certain_count, level)
         });
         let is_dropout = |level: &T| {
-            could_be_dropout && changes.count > 0 && changes.are_small(changes.count, *level)
+            could_be_dropout
+                && (changes.count > 0 || reading.resumes_idle_level(*level))
+                && changes.are_small(changes.count, *level)
         };
 
         Verdict {
@@ -257,6 +268,8 @@ struct DropoutSearch<T> {
     level: Option<T>,
     /// The level of the zeros that lack one small change, and of those that lack two.
     demands: [Option<T>; 2],
+    /// True if some of the zeros that lack two changes are a restart unless they meet one.
+    needs_change: bool,
     has_failed: bool,
     /// The changes before the judged zeros.
     changes: RecentChanges<T>,
@@ -269,6 +282,7 @@ impl<T: Amount> DropoutSearch<T> {
             is_in_zeros: true,
             level: None,
             demands: [None; 2],
+            needs_change: false,
             has_failed: false,
             changes: RecentChanges::default(),
         }
@@ -286,6 +300,7 @@ impl<T: Amount> DropoutSearch<T> {
         }
         if self.is_in_zeros {
             self.has_failed |= !size.is_small_beside(reading);
+            self.needs_change |= !self.later.resumes_idle_level(reading);
             self.level.get_or_insert(reading);
             // Zeros that have not met a change yet all have the same level.
             self.demands[1] = Some(reading);
@@ -304,6 +319,7 @@ impl<T: Amount> DropoutSearch<T> {
         let mut levels = self.demands.iter().flatten();
         self.has_failed |= levels.any(|level| !size.is_small_beside(*level));
         self.demands = [self.demands[1], None];
+        self.needs_change = false;
 
         let changes = &mut self.changes;
         if let Some(slot) = changes.sizes.get_mut(changes.count) {
@@ -319,7 +335,7 @@ impl<T: Amount> DropoutSearch<T> {
 
     fn verdict(&self) -> Verdict<T> {
         // If the series begins with zeros, they are a restart.
-        let is_dropout = !self.has_failed && !self.is_in_zeros && self.demands[1].is_none();
+        let is_dropout = !self.has_failed && !self.is_in_zeros && !self.needs_change;
         Verdict {
             dropout_level: self.level.filter(|_| is_dropout),
             is_in_doubt: !self.has_failed && !self.has_met_all_demands(),
