@@ -171,6 +171,8 @@ def listed(finding, placement, differences):
             continue
         if known.get("close") and not is_close(finding.message):
             continue
+        if known.get("error", "") not in finding.actual.text:
+            continue
         if re.search(known["query"], query):
             return known["what"]
     return None

@@ -22,6 +22,7 @@ use crate::expression::value::Value;
 use crate::memory_budget::{MemoryBudget, Reservation};
 use crate::scan::Percent;
 use crate::window::TimeBuckets;
+pub(crate) use reduce::spread;
 
 pub(crate) use fold::BucketFolder;
 pub(crate) use followed::{FollowedFunction, SeriesPoint};

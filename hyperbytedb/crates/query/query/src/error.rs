@@ -23,6 +23,9 @@ pub enum QueryError {
     /// A sum does not fit the type of its integers. It names the stored field, if it is of one.
     #[error("{}", describe_sum_overflow(.field.as_deref()))]
     SumOverflow { field: Option<String> },
+    /// The result of this operator or function does not fit the type of its integers.
+    #[error("the result of {0} does not fit 64 bits: add ::float to the field, as in bytes::float")]
+    IntegerOverflow(&'static str),
     /// Some points that the statement writes are rejected, and a retry would not help. All other points are written.
     #[error("{0}")]
     WriteRejected(String),

@@ -1,4 +1,4 @@
-//! Sums of 64-bit integers that do not overflow.
+//! Sums and differences of 64-bit integers that do not overflow.
 
 use storage::simd::vectorized;
 
@@ -53,6 +53,13 @@ pub fn to_float(sum: i128) -> f64 {
         sum as f64
     }
     i64::try_from(sum).map_or_else(|_| wide_to_float(sum), |sum| sum as f64)
+}
+
+/// `to - from`, rounded to a float.
+#[inline]
+#[must_use]
+pub fn float_difference<T: Integer>(from: T, to: T) -> f64 {
+    to_float(Into::<i128>::into(to) - Into::<i128>::into(from))
 }
 
 /// Adds the halves of the values separately, because the compiler has no SIMD instructions for 128 bits.

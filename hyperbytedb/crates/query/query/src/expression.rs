@@ -1,8 +1,10 @@
 //! Expressions over columns, evaluated a whole column at a time by the rules of InfluxQL: integers and floats mix, a
-//! division by zero yields 0, overflow wraps, and values that cannot be compared are not equal.
+//! division by zero yields 0, and values that cannot be compared are not equal. Unlike in InfluxDB, integers never wrap
+//! around.
 
 mod binary;
 pub mod column;
+mod integer;
 pub(crate) mod math;
 mod pattern;
 mod types;
@@ -18,6 +20,7 @@ use self::math::MathFunction;
 use self::value::Value;
 use crate::error::QueryError;
 use crate::scan::{Comparison, FieldComparison, Number};
+use crate::scan_budget::ScanBudget;
 use binary::evaluate_binary;
 pub use pattern::{TextPattern, compile as compile_regex};
 pub(crate) use types::{call_type, column_type, expression_type, type_name};
@@ -59,7 +62,8 @@ pub(crate) fn compare_with_number(
     });
     let len = values.len();
     let column = Operand::Column(Column::from_array(values).unwrap_or(Column::Null(len)));
-    match evaluate_binary(op, &column, &number, len, false) {
+    let mut evaluation = Evaluation::new(len, IntegerResults::Always);
+    match evaluate_binary(op, &column, &number, &mut evaluation) {
         Operand::Column(Column::Boolean(mask)) => mask.into_parts().0,
         _ => BooleanBuffer::new_unset(len),
     }
@@ -69,8 +73,53 @@ pub(crate) fn compare_with_number(
 #[derive(Debug)]
 pub struct Expression {
     node: ExprNode,
-    /// The quotient of two integers is a float in select lists and an integer in conditions.
-    float_division: bool,
+    integers: IntegerResults,
+}
+
+/// When arithmetic on integers gives an integer, and not a float.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum IntegerResults {
+    /// As in a condition.
+    Always,
+    /// As in a select list, where the quotient of two signed integers is a float.
+    ExceptQuotients,
+    /// For the rows of a condition that overflow.
+    Never,
+}
+
+/// The state of one evaluation of an expression.
+struct Evaluation {
+    /// The number of rows.
+    len: usize,
+    integers: IntegerResults,
+    overflow: Option<Overflow>,
+}
+
+/// The rows in which an integer has not fit its type, and has become null.
+struct Overflow {
+    first_operation: &'static str,
+    rows: BooleanBuffer,
+}
+
+impl Evaluation {
+    fn new(len: usize, integers: IntegerResults) -> Self {
+        Self {
+            len,
+            integers,
+            overflow: None,
+        }
+    }
+
+    fn add_overflow(&mut self, operation: &'static str, rows: BooleanBuffer) {
+        if let Some(overflow) = &mut self.overflow {
+            overflow.rows = &overflow.rows | &rows;
+        } else if rows.count_set_bits() > 0 {
+            self.overflow = Some(Overflow {
+                first_operation: operation,
+                rows,
+            });
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -129,7 +178,7 @@ impl Expression {
     ) -> Result<Expression, QueryError> {
         Ok(Expression {
             node: ExprNode::build(expr, lookup)?,
-            float_division: true,
+            integers: IntegerResults::ExceptQuotients,
         })
     }
 
@@ -143,26 +192,47 @@ impl Expression {
     ) -> Result<Expression, QueryError> {
         Ok(Expression {
             node: ExprNode::build(expr, lookup)?,
-            float_division: false,
+            integers: IntegerResults::Always,
         })
     }
 
     /// Computes the column for `len` rows.
-    #[must_use]
-    pub fn evaluate(&self, columns: &[Column], len: usize) -> Column {
-        self.node
-            .evaluate(columns, len, self.float_division)
-            .into_column(len)
+    ///
+    /// # Errors
+    /// When an integer does not fit its type; see [`ScanBudget::report_overflow`].
+    pub fn evaluate(
+        &self,
+        columns: &[Column],
+        len: usize,
+        budget: &ScanBudget,
+    ) -> Result<Column, QueryError> {
+        let mut evaluation = Evaluation::new(len, self.integers);
+        let result = self.node.evaluate(columns, &mut evaluation);
+        if let Some(overflow) = evaluation.overflow {
+            budget.report_overflow(QueryError::IntegerOverflow(overflow.first_operation))?;
+        }
+        Ok(result.into_column(len))
     }
 
     /// Computes a mask without nulls; it is true where the value is true.
+    ///
+    /// A row in which an integer overflows is tested with floats. An error would depend on how the points are stored,
+    /// because readers also test rows that another part of the condition excludes.
     #[must_use]
     pub fn evaluate_mask(&self, columns: &[Column], len: usize) -> BooleanArray {
-        match self.evaluate(columns, len) {
-            Column::Boolean(mask) if mask.null_count() == 0 => mask,
-            Column::Boolean(mask) => mask.iter().map(|v| Some(v == Some(true))).collect(),
-            _ => BooleanArray::from(vec![false; len]),
+        let mut evaluation = Evaluation::new(len, self.integers);
+        let mut mask = self.true_rows(columns, &mut evaluation);
+        if let Some(Overflow { rows, .. }) = evaluation.overflow {
+            let by_floats =
+                self.true_rows(columns, &mut Evaluation::new(len, IntegerResults::Never));
+            mask = &(&mask & &!&rows) | &(&by_floats & &rows);
         }
+        BooleanArray::new(mask, None)
+    }
+
+    fn true_rows(&self, columns: &[Column], evaluation: &mut Evaluation) -> BooleanBuffer {
+        let result = self.node.evaluate(columns, evaluation);
+        binary::boolean_masks(&result, evaluation.len).0
     }
 }
 
@@ -226,7 +296,8 @@ impl ExprNode {
         })
     }
 
-    fn evaluate(&self, columns: &[Column], len: usize, float_division: bool) -> Operand {
+    fn evaluate(&self, columns: &[Column], evaluation: &mut Evaluation) -> Operand {
+        let len = evaluation.len;
         match self {
             ExprNode::Column(index) => match columns.get(*index) {
                 Some(column) => Operand::Column(column.clone()),
@@ -238,22 +309,22 @@ impl ExprNode {
             ExprNode::Math(function, args) => {
                 let args: Vec<Operand> = args
                     .iter()
-                    .map(|arg| ensure_stack(|| arg.evaluate(columns, len, float_division)))
+                    .map(|arg| ensure_stack(|| arg.evaluate(columns, evaluation)))
                     .collect();
-                function.evaluate(&args, len)
+                function.evaluate(&args, evaluation)
             }
             ExprNode::Cast(to, number) => {
-                let number = ensure_stack(|| number.evaluate(columns, len, float_division));
+                let number = ensure_stack(|| number.evaluate(columns, evaluation));
                 Operand::Column(number.into_column(len).cast(*to))
             }
             ExprNode::Binary { op, operands } => {
                 let (lhs, rhs) = &**operands;
-                let left = ensure_stack(|| lhs.evaluate(columns, len, float_division));
+                let left = ensure_stack(|| lhs.evaluate(columns, evaluation));
                 if let ExprNode::Regex(pattern) = rhs {
                     return binary::evaluate_regex(*op, &left, pattern, len);
                 }
-                let right = ensure_stack(|| rhs.evaluate(columns, len, float_division));
-                evaluate_binary(*op, &left, &right, len, float_division)
+                let right = ensure_stack(|| rhs.evaluate(columns, evaluation));
+                evaluate_binary(*op, &left, &right, evaluation)
             }
         }
     }

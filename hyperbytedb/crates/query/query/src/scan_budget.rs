@@ -52,8 +52,8 @@ pub struct ScanBudget {
     /// The start of the statement.
     start: Option<Instant>,
     is_continuous: bool,
-    /// Set when a continuous query leaves out a sum that does not fit its type.
-    has_omitted_sums: AtomicBool,
+    /// Set when a continuous query leaves out a result that does not fit its type.
+    has_omitted_results: AtomicBool,
     repeated_times: RepeatedTimes,
     /// The statistics of the request, if the client requested them.
     stats: Option<Arc<ScanStats>>,
@@ -126,23 +126,22 @@ impl ScanBudget {
         self.is_continuous
     }
 
-    /// Reports a sum that does not fit its type. A continuous query goes on without it, or one counter would stop the roll-ups
-    /// of all others.
+    /// Reports a result that does not fit its type. A continuous query goes on without it, or one counter would stop the
+    /// roll-ups of all others.
     ///
     /// # Errors
-    /// For any other statement.
-    pub fn report_overflow(&self, field: Option<&str>) -> Result<(), QueryError> {
+    /// `error`, for any other statement.
+    pub fn report_overflow(&self, error: QueryError) -> Result<(), QueryError> {
         if !self.is_continuous {
-            let field = field.map(str::to_owned);
-            return Err(QueryError::SumOverflow { field });
+            return Err(error);
         }
-        self.has_omitted_sums.store(true, Ordering::Relaxed);
+        self.has_omitted_results.store(true, Ordering::Relaxed);
         Ok(())
     }
 
     #[must_use]
-    pub fn has_omitted_sums(&self) -> bool {
-        self.has_omitted_sums.load(Ordering::Relaxed)
+    pub fn has_omitted_results(&self) -> bool {
+        self.has_omitted_results.load(Ordering::Relaxed)
     }
 
     /// The times in which the statement must not take a missing earlier reading for the start of a meter. Only

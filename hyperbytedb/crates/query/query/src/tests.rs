@@ -4,6 +4,7 @@ mod calendar;
 mod encode;
 mod explain;
 mod followed;
+mod integers;
 mod integral;
 mod limits;
 mod memory;
@@ -97,6 +98,21 @@ fn run_with(db: &MemoryDatabase, text: &str, context: &QueryContext) -> String {
 
 fn run(db: &MemoryDatabase, text: &str) -> String {
     run_with(db, text, &context())
+}
+
+/// The rows of all series as JSON, separated by spaces, or else the error.
+fn rows(db: &MemoryDatabase, text: &str) -> String {
+    let result = run(db, text);
+    if result.contains("\"error\"") {
+        return result;
+    }
+
+    let series: Vec<&str> = result
+        .split("\"values\":")
+        .skip(1)
+        .filter_map(|rest| rest.split('}').next())
+        .collect();
+    series.join(" ")
 }
 
 /// Two measurements with a few points.

@@ -12,7 +12,7 @@ pub(crate) use integral::Integrator;
 use crate::aggregate::unsupported_type_error;
 use crate::blocks::GroupSeries;
 use crate::error::QueryError;
-use crate::exact_sum;
+use crate::exact_sum::{self, float_difference};
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
 use crate::memory_budget::MemoryBudget;
@@ -122,10 +122,10 @@ impl Transform {
             Transform::Derivative { unit, non_negative } => {
                 derivative(&series, *unit, *non_negative, buckets)
             }
-            Transform::Difference { non_negative } => difference(&series, *non_negative),
+            Transform::Difference { non_negative } => difference(&series, *non_negative, budget)?,
             Transform::MovingAverage(n) => moving_average(&series, *n),
             Transform::CumulativeSum => cumulative_sum(&series, budget)?,
-            Transform::Elapsed { unit } => elapsed(&series, *unit),
+            Transform::Elapsed { unit } => elapsed(&series, *unit)?,
             Transform::Integral { unit } => {
                 let mut integrator = Integrator::new(*unit, *buckets, budget);
                 integrator.push(&series.times, &series.values)?;
@@ -186,16 +186,8 @@ fn float_points(series: &GroupSeries) -> impl ExactSizeIterator<Item = (i64, f64
 fn value_delta(values: &Column, before: usize, after: usize) -> f64 {
     match values {
         Column::Float(a) => a.value(after) - a.value(before),
-        Column::Integer(a) => a.value(after).wrapping_sub(a.value(before)) as f64,
-        Column::Unsigned(a) => {
-            let from = a.value(before);
-            let to = a.value(after);
-            if to >= from {
-                (to - from) as f64
-            } else {
-                -((from - to) as f64)
-            }
-        }
+        Column::Integer(a) => float_difference(a.value(before), a.value(after)),
+        Column::Unsigned(a) => float_difference(a.value(before), a.value(after)),
         _ => f64::NAN,
     }
 }
@@ -232,7 +224,7 @@ fn derivative(
         let from = series.times[before];
         let to = series.times[after];
         let distance = match unit {
-            Some(unit) => to.wrapping_sub(from) as f64 / unit as f64,
+            Some(unit) => float_difference(from, to) / unit as f64,
             None => buckets.distance(from, to),
         };
         let distance = if buckets.ascending {
@@ -245,27 +237,50 @@ fn derivative(
     float_series(points.collect())
 }
 
-fn difference(series: &GroupSeries, non_negative: bool) -> GroupSeries {
+/// The differences of unsigned values are signed, unless they are `non_negative`.
+fn difference(
+    series: &GroupSeries,
+    non_negative: bool,
+    budget: &MemoryBudget,
+) -> Result<GroupSeries, QueryError> {
     let mut times = Vec::new();
-    let mut values = ColumnBuilder::new(series.values.data_type());
+    let mut values = ColumnBuilder::new(match series.values.data_type() {
+        Some(DataType::Unsigned) if !non_negative => Some(DataType::Integer),
+        other => other,
+    });
     for (before, after) in successive_rows(series) {
         if non_negative && value_delta(&series.values, before, after) < 0.0 {
             continue;
         }
         let value = match &series.values {
-            Column::Float(a) => Value::Float(a.value(after) - a.value(before)),
-            Column::Integer(a) => Value::Integer(a.value(after).wrapping_sub(a.value(before))),
-            Column::Unsigned(a) => Value::Unsigned(a.value(after).wrapping_sub(a.value(before))),
-            _ => Value::Null,
+            Column::Float(a) => Some(Value::Float(a.value(after) - a.value(before))),
+            Column::Integer(a) => a
+                .value(after)
+                .checked_sub(a.value(before))
+                .map(Value::Integer),
+            Column::Unsigned(a) if non_negative => a
+                .value(after)
+                .checked_sub(a.value(before))
+                .map(Value::Unsigned),
+            Column::Unsigned(a) => a
+                .value(after)
+                .checked_signed_diff(a.value(before))
+                .map(Value::Integer),
+            _ => Some(Value::Null),
+        };
+        let Some(value) = value else {
+            let error = QueryError::IntegerOverflow("difference()");
+            budget.scan_budget().report_overflow(error)?;
+            continue;
         };
         times.push(series.times[after]);
         values.push(&value);
     }
-    GroupSeries {
+    Ok(GroupSeries {
         times,
         values: values.finish(),
         aux: Vec::new(),
-    }
+    })
 }
 
 fn moving_average(series: &GroupSeries, n: usize) -> GroupSeries {
@@ -330,19 +345,26 @@ fn cumulative_sum(series: &GroupSeries, budget: &MemoryBudget) -> Result<GroupSe
         return Ok(sums);
     }
 
-    budget.scan_budget().report_overflow(None)?;
+    let error = QueryError::SumOverflow { field: None };
+    budget.scan_budget().report_overflow(error)?;
     sums.without_nulls()
 }
 
-fn elapsed(series: &GroupSeries, unit: i64) -> GroupSeries {
-    let values = series
-        .times
-        .windows(2)
-        .map(|pair| pair[1].wrapping_sub(pair[0]) / unit)
-        .collect();
-    GroupSeries {
+fn elapsed(series: &GroupSeries, unit: i64) -> Result<GroupSeries, QueryError> {
+    let gap = |&[from, to]: &[i64; 2]| {
+        let units = to.abs_diff(from) / unit.unsigned_abs();
+        let units = i64::try_from(units).map_err(|_| {
+            QueryError::Invalid(
+                "the result of elapsed() does not fit 64 bits: give it a longer unit, as in elapsed(value, 1s)"
+                    .to_owned(),
+            )
+        })?;
+        Ok(if to < from { -units } else { units })
+    };
+    let gaps: Result<Vec<i64>, QueryError> = series.times.array_windows().map(gap).collect();
+    Ok(GroupSeries {
         times: series.times.iter().skip(1).copied().collect(),
-        values: Column::Integer(values),
+        values: Column::Integer(gaps?.into()),
         aux: Vec::new(),
-    }
+    })
 }

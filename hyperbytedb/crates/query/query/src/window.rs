@@ -9,6 +9,7 @@ mod scan_window;
 use points::TimeSpan;
 use time_zones::{ClockChange, Zone, ZoneOffsets};
 
+use crate::exact_sum::float_difference;
 use months::MonthBuckets;
 pub use scan_window::{BucketInterval, ScanWindow};
 
@@ -96,7 +97,7 @@ impl TimeBuckets {
     #[must_use]
     pub fn distance(&self, from: i64, to: i64) -> f64 {
         let Some(months) = self.month_buckets() else {
-            return to.wrapping_sub(from) as f64 / self.every as f64;
+            return float_difference(from, to) / self.every as f64;
         };
         let fraction = |time: i64| {
             let (start, end) = months.window(time);

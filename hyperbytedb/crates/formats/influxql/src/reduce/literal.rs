@@ -6,7 +6,8 @@ use super::FoldedValue;
 use crate::ast::BinaryOp;
 use crate::time_literal::{looks_like_time, parse_time};
 
-/// The result of an operator on two literals; `None` if it is not defined for them.
+/// The result of an operator on two literals; `None` if it is not defined for them, or does not fit 64 bits. The
+/// expression then stays as it is, and whatever evaluates it deals with the overflow.
 pub(super) fn evaluate_binary(
     op: BinaryOp,
     lhs: &FoldedValue,
@@ -60,8 +61,8 @@ fn evaluate_duration_lhs(
 ) -> Option<FoldedValue> {
     match rhs {
         FoldedValue::Duration(b) => match op {
-            BinaryOp::Add => Some(FoldedValue::Duration(a.wrapping_add(*b))),
-            BinaryOp::Sub => Some(FoldedValue::Duration(a.wrapping_sub(*b))),
+            BinaryOp::Add => a.checked_add(*b).map(FoldedValue::Duration),
+            BinaryOp::Sub => a.checked_sub(*b).map(FoldedValue::Duration),
             _ => compare(op, a, *b),
         },
         FoldedValue::Number(b) => scale_duration(op, a, *b as i64),
@@ -76,9 +77,9 @@ fn evaluate_duration_lhs(
 
 fn scale_duration(op: BinaryOp, duration: i64, factor: i64) -> Option<FoldedValue> {
     match op {
-        BinaryOp::Mul => Some(FoldedValue::Duration(duration.wrapping_mul(factor))),
+        BinaryOp::Mul => duration.checked_mul(factor).map(FoldedValue::Duration),
         BinaryOp::Div if factor == 0 => Some(FoldedValue::Duration(0)),
-        BinaryOp::Div => Some(FoldedValue::Duration(duration.wrapping_div(factor))),
+        BinaryOp::Div => duration.checked_div(factor).map(FoldedValue::Duration),
         _ => None,
     }
 }
@@ -92,12 +93,7 @@ fn evaluate_integer_lhs(
     match rhs {
         FoldedValue::Number(_) => evaluate_float_lhs(op, a as f64, rhs),
         FoldedValue::Integer(b) => evaluate_integers(op, a, *b),
-        FoldedValue::Unsigned(b) => match (u64::try_from(a), op) {
-            (Ok(a), _) => evaluate_unsigned_lhs(op, a, rhs),
-            (Err(_), BinaryOp::Lt | BinaryOp::LtEq) => Some(FoldedValue::Boolean(true)),
-            (Err(_), BinaryOp::Gt | BinaryOp::GtEq) => Some(FoldedValue::Boolean(false)),
-            (Err(_), _) => evaluate_unsigned(op, a as u64, *b),
-        },
+        FoldedValue::Unsigned(b) => evaluate_unsigned(op, a.into(), (*b).into()),
         // When combined with a duration, an integer is a timestamp.
         FoldedValue::Duration(b) => match op {
             BinaryOp::Add => Some(FoldedValue::Time(i128::from(a) + i128::from(*b))),
@@ -111,13 +107,12 @@ fn evaluate_integer_lhs(
 
 fn evaluate_integers(op: BinaryOp, a: i64, b: i64) -> Option<FoldedValue> {
     Some(match op {
-        BinaryOp::Add => FoldedValue::Integer(a.wrapping_add(b)),
-        BinaryOp::Sub => FoldedValue::Integer(a.wrapping_sub(b)),
-        BinaryOp::Mul => FoldedValue::Integer(a.wrapping_mul(b)),
+        BinaryOp::Add => FoldedValue::Integer(a.checked_add(b)?),
+        BinaryOp::Sub => FoldedValue::Integer(a.checked_sub(b)?),
+        BinaryOp::Mul => FoldedValue::Integer(a.checked_mul(b)?),
         BinaryOp::Div if b == 0 => FoldedValue::Number(0.0),
         BinaryOp::Div => FoldedValue::Number(a as f64 / b as f64),
-        BinaryOp::Mod if b == 0 => FoldedValue::Integer(0),
-        BinaryOp::Mod => FoldedValue::Integer(a.wrapping_rem(b)),
+        BinaryOp::Mod => FoldedValue::Integer(a.checked_rem(b).unwrap_or(0)),
         BinaryOp::BitAnd => FoldedValue::Integer(a & b),
         BinaryOp::BitOr => FoldedValue::Integer(a | b),
         BinaryOp::BitXor => FoldedValue::Integer(a ^ b),
@@ -128,26 +123,27 @@ fn evaluate_integers(op: BinaryOp, a: i64, b: i64) -> Option<FoldedValue> {
 fn evaluate_unsigned_lhs(op: BinaryOp, a: u64, rhs: &FoldedValue) -> Option<FoldedValue> {
     match rhs {
         FoldedValue::Number(_) => evaluate_float_lhs(op, a as f64, rhs),
-        FoldedValue::Integer(b) => match (u64::try_from(*b), op) {
-            (Ok(b), _) => evaluate_unsigned(op, a, b),
-            (Err(_), BinaryOp::Lt | BinaryOp::LtEq) => Some(FoldedValue::Boolean(false)),
-            (Err(_), BinaryOp::Gt | BinaryOp::GtEq) => Some(FoldedValue::Boolean(true)),
-            (Err(_), _) => evaluate_unsigned(op, a, *b as u64),
-        },
-        FoldedValue::Unsigned(b) => evaluate_unsigned(op, a, *b),
+        FoldedValue::Integer(b) => evaluate_unsigned(op, a.into(), (*b).into()),
+        FoldedValue::Unsigned(b) => evaluate_unsigned(op, a.into(), (*b).into()),
         _ => None,
     }
 }
 
-fn evaluate_unsigned(op: BinaryOp, a: u64, b: u64) -> Option<FoldedValue> {
-    Some(FoldedValue::Unsigned(match op {
-        BinaryOp::Add => a.wrapping_add(b),
-        BinaryOp::Sub => a.wrapping_sub(b),
-        BinaryOp::Mul => a.wrapping_mul(b),
+/// Applies an operator of which at least one side is unsigned. As with any literal, the result is unsigned only if it is
+/// too large to be signed.
+fn evaluate_unsigned(op: BinaryOp, a: i128, b: i128) -> Option<FoldedValue> {
+    let result = match op {
+        BinaryOp::Add => a + b,
+        BinaryOp::Sub => a - b,
+        BinaryOp::Mul => a.checked_mul(b)?,
         BinaryOp::Div => a.checked_div(b).unwrap_or(0),
         BinaryOp::Mod => a.checked_rem(b).unwrap_or(0),
         _ => return compare(op, a, b),
-    }))
+    };
+    i64::try_from(result)
+        .map(FoldedValue::Integer)
+        .or_else(|_| u64::try_from(result).map(FoldedValue::Unsigned))
+        .ok()
 }
 
 fn evaluate_float_lhs(op: BinaryOp, a: f64, rhs: &FoldedValue) -> Option<FoldedValue> {

@@ -8,8 +8,8 @@ pub const MATH_FUNCTIONS: &[&str] = &[
     "log10", "sqrt", "pow", "floor", "ceil", "round",
 ];
 
-/// Evaluates a function. Returns `None` if no function has this name and number of arguments, and `Nil` if the
-/// function is not defined for these values.
+/// Evaluates a function. Returns `None` if no function has this name and number of arguments, or if the result
+/// overflows. Returns `Nil` if the function is not defined for these values.
 pub(super) fn evaluate(name: &str, args: &[FoldedValue]) -> Option<FoldedValue> {
     if !MATH_FUNCTIONS.contains(&name) {
         return None;
@@ -21,7 +21,7 @@ pub(super) fn evaluate(name: &str, args: &[FoldedValue]) -> Option<FoldedValue> 
         ("atan2" | "pow" | "log", _) => None,
         ("abs" | "floor" | "ceil" | "round", [FoldedValue::Integer(a)]) => {
             Some(FoldedValue::Integer(if name == "abs" {
-                a.wrapping_abs()
+                a.checked_abs()?
             } else {
                 *a
             }))

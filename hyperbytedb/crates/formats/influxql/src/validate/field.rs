@@ -1,7 +1,7 @@
 //! Checks the items of the select list.
 
 use super::{Result, SelectValidator, ValidateError, argument, is_math_function, statement_error};
-use crate::ast::Expr;
+use crate::ast::{BinaryOp, Expr};
 use crate::depth::ensure_stack;
 
 /// The maximum number of transformations around an aggregate. They are built and evaluated by plain recursion.
@@ -62,6 +62,20 @@ impl SelectValidator {
             Expr::Distinct(_) => {
                 self.call_count += 1;
                 self.check_distinct(std::slice::from_ref(&distinct_column(expr)), false)
+            }
+            // Any other arithmetic on two integers has been folded.
+            Expr::Binary {
+                op: BinaryOp::Add | BinaryOp::Sub | BinaryOp::Mul,
+                lhs,
+                rhs,
+            } if let (
+                Expr::Integer(_) | Expr::Unsigned(_),
+                Expr::Integer(_) | Expr::Unsigned(_),
+            ) = (&**lhs, &**rhs) =>
+            {
+                statement_error(
+                    "the result of two integers does not fit 64 bits: add .0 to a number",
+                )
             }
             Expr::Binary { lhs, rhs, .. } => {
                 context.allow_wildcards = false;

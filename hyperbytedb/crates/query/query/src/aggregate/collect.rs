@@ -121,12 +121,10 @@ fn median<E: Element>(sorted: &[CollectedRow<E::Item>]) -> f64 {
         return E::float(upper);
     }
     let lower = &sorted[middle - 1].item;
-    let difference = super::reduce::difference(&E::value(upper), &E::value(lower));
-    let distance = match difference {
-        Value::Integer(v) => v as f64,
-        Value::Unsigned(v) => v as f64,
-        Value::Float(v) => v,
-        _ => f64::NAN,
+    let distance = match (E::value(lower), E::value(upper)) {
+        (Value::Integer(lower), Value::Integer(upper)) => upper.abs_diff(lower) as f64,
+        (Value::Unsigned(lower), Value::Unsigned(upper)) => upper.abs_diff(lower) as f64,
+        _ => E::float(upper) - E::float(lower),
     };
     E::float(lower) + distance / 2.0
 }

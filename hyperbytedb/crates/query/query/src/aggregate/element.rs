@@ -144,7 +144,7 @@ fn typed_reducer<E: Element>(
         ReduceFunction::Count => Box::new(CountReducer::default()),
         ReduceFunction::Sum => Box::new(SumReducer::new(budget.scan_budget())),
         ReduceFunction::Mean => Box::new(MeanReducer::default()),
-        ReduceFunction::Spread => Box::new(SpreadReducer::<E>::default()),
+        ReduceFunction::Spread => Box::new(SpreadReducer::<E>::new(budget.scan_budget())),
         ReduceFunction::Min => Box::new(SelectorReducer::<E>::new(SelectorRule::Min)),
         ReduceFunction::Max => Box::new(SelectorReducer::<E>::new(SelectorRule::Max)),
         ReduceFunction::First => Box::new(SelectorReducer::<E>::new(SelectorRule::First)),

@@ -1,7 +1,6 @@
 //! Aggregates that need only constant state.
 
 use std::cmp::Ordering;
-use std::marker::PhantomData;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -87,7 +86,9 @@ impl Reducer for SumReducer {
         };
         match sum {
             Ok(sum) => out.push(start, &sum, &[]),
-            Err(_) => self.budget.report_overflow(None)?,
+            Err(_) => self
+                .budget
+                .report_overflow(QueryError::SumOverflow { field: None })?,
         }
         Ok(())
     }
@@ -130,14 +131,14 @@ impl Reducer for MeanReducer {
 /// The difference between the largest and the smallest value.
 pub(super) struct SpreadReducer<E: Element> {
     min_max: Option<(E::Item, E::Item)>,
-    element: PhantomData<E>,
+    budget: Arc<ScanBudget>,
 }
 
-impl<E: Element> Default for SpreadReducer<E> {
-    fn default() -> SpreadReducer<E> {
-        SpreadReducer {
+impl<E: Element> SpreadReducer<E> {
+    pub fn new(budget: Arc<ScanBudget>) -> Self {
+        Self {
             min_max: None,
-            element: PhantomData,
+            budget,
         }
     }
 }
@@ -164,19 +165,27 @@ impl<E: Element> Reducer for SpreadReducer<E> {
 
     fn finish(&mut self, start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
         if let Some((min, max)) = self.min_max.take() {
-            let spread = difference(&E::value(&max), &E::value(&min));
-            out.push(start, &spread, &[]);
+            let spread = spread(&E::value(&min), &E::value(&max), &self.budget)?;
+            if spread != Value::Null {
+                out.push(start, &spread, &[]);
+            }
         }
         Ok(())
     }
 }
 
-/// Computes `a - b` in their common type. Integers wrap.
-pub(crate) fn difference(a: &Value, b: &Value) -> Value {
-    match (a, b) {
-        (Value::Float(a), Value::Float(b)) => Value::Float(a - b),
-        (Value::Integer(a), Value::Integer(b)) => Value::Integer(a.wrapping_sub(*b)),
-        (Value::Unsigned(a), Value::Unsigned(b)) => Value::Unsigned(a.wrapping_sub(*b)),
+/// Computes `max - min` in their common type; null if they are no numbers, or if a continuous query leaves it out.
+pub(crate) fn spread(min: &Value, max: &Value, budget: &ScanBudget) -> Result<Value, QueryError> {
+    Ok(match (min, max) {
+        (Value::Float(min), Value::Float(max)) => Value::Float(max - min),
+        (Value::Unsigned(min), Value::Unsigned(max)) => Value::Unsigned(max.abs_diff(*min)),
+        (Value::Integer(min), Value::Integer(max)) => {
+            let spread = max.checked_sub(*min);
+            if spread.is_none() {
+                budget.report_overflow(QueryError::IntegerOverflow("spread()"))?;
+            }
+            spread.map_or(Value::Null, Value::Integer)
+        }
         _ => Value::Null,
-    }
+    })
 }

@@ -8,20 +8,20 @@ use arrow_array::{
 use arrow_buffer::{BooleanBuffer, NullBuffer};
 use influxql::ast::{BinaryOp, DataType};
 
-use super::Operand;
 use super::column::Column;
 use super::pattern::TextPattern;
 use super::value::Value;
+use super::{Evaluation, IntegerResults, Operand, integer};
 
 /// A numeric operand: one value per row, or a constant for all rows.
-enum Numbers<T: ArrowPrimitiveType> {
+pub(super) enum Numbers<T: ArrowPrimitiveType> {
     Array(PrimitiveArray<T>),
     Scalar(T::Native),
 }
 
 impl<T: ArrowPrimitiveType> Numbers<T> {
     #[inline]
-    fn value(&self, row: usize) -> T::Native {
+    pub fn value(&self, row: usize) -> T::Native {
         match self {
             Numbers::Array(array) => array.value(row),
             Numbers::Scalar(value) => *value,
@@ -41,10 +41,10 @@ pub(super) fn evaluate_binary(
     op: BinaryOp,
     lhs: &Operand,
     rhs: &Operand,
-    len: usize,
-    float_division: bool,
+    evaluation: &mut Evaluation,
 ) -> Operand {
     use DataType::{Boolean, Float, Integer, String, Unsigned};
+    let len = evaluation.len;
     let types = (data_type(lhs), data_type(rhs));
     let column = match types {
         (Some(Boolean), Some(Boolean) | None) | (None, Some(Boolean)) => {
@@ -52,11 +52,20 @@ pub(super) fn evaluate_binary(
         }
         (Some(Float), Some(Float | Integer | Unsigned))
         | (Some(Integer | Unsigned), Some(Float)) => float_op(op, &floats(lhs), &floats(rhs), len),
-        (Some(Integer), Some(Integer)) if op == BinaryOp::Div && float_division => {
-            float_op(op, &floats(lhs), &floats(rhs), len)
+        (Some(left @ (Integer | Unsigned)), Some(right @ (Integer | Unsigned))) => {
+            let gives_float = match evaluation.integers {
+                IntegerResults::Always => false,
+                IntegerResults::ExceptQuotients => {
+                    op == BinaryOp::Div && left == Integer && right == Integer
+                }
+                IntegerResults::Never => is_arithmetic(op),
+            };
+            if gives_float {
+                float_op(op, &floats(lhs), &floats(rhs), len)
+            } else {
+                integer::evaluate(op, lhs, rhs, evaluation)
+            }
         }
-        (Some(Integer), Some(Integer)) => integer_op(op, &integers(lhs), &integers(rhs), len),
-        (Some(Integer | Unsigned), Some(Integer | Unsigned)) => unsigned_op(op, lhs, rhs, len),
         (Some(String), Some(String)) => string_op(op, lhs, rhs, len),
         _ => None,
     };
@@ -104,7 +113,7 @@ pub(super) fn evaluate_regex(
     }
 }
 
-fn data_type(operand: &Operand) -> Option<DataType> {
+pub(super) fn data_type(operand: &Operand) -> Option<DataType> {
     match operand {
         Operand::Column(column) => column.data_type(),
         Operand::Scalar(Value::Null | Value::StringList(_)) => None,
@@ -128,9 +137,20 @@ pub(crate) fn is_comparison(op: BinaryOp) -> bool {
     )
 }
 
+pub(super) fn is_arithmetic(op: BinaryOp) -> bool {
+    matches!(
+        op,
+        BinaryOp::Add | BinaryOp::Sub | BinaryOp::Mul | BinaryOp::Div | BinaryOp::Mod
+    )
+}
+
+pub(super) fn is_bitwise(op: BinaryOp) -> bool {
+    matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor)
+}
+
 macro_rules! numbers {
     ($name:ident, $cast:expr, $variant:ident, $value:ident, $arrow:ty, $array:ty) => {
-        fn $name(operand: &Operand) -> Numbers<$arrow> {
+        pub(super) fn $name(operand: &Operand) -> Numbers<$arrow> {
             match operand {
                 Operand::Column(column) => match column.cast($cast) {
                     Column::$variant(array) => Numbers::Array(array),
@@ -169,14 +189,14 @@ numbers!(
     UInt64Array
 );
 
-fn combined_nulls<T: ArrowPrimitiveType, U: ArrowPrimitiveType>(
+pub(super) fn combined_nulls<T: ArrowPrimitiveType, U: ArrowPrimitiveType>(
     l: &Numbers<T>,
     r: &Numbers<U>,
 ) -> Option<NullBuffer> {
     NullBuffer::union(l.nulls(), r.nulls())
 }
 
-fn arithmetic<T: ArrowPrimitiveType>(
+pub(super) fn arithmetic<T: ArrowPrimitiveType>(
     l: &Numbers<T>,
     r: &Numbers<T>,
     len: usize,
@@ -186,12 +206,35 @@ fn arithmetic<T: ArrowPrimitiveType>(
     PrimitiveArray::new(values, combined_nulls(l, r))
 }
 
-/// Compares numbers. Null rows yield false.
-fn compare<T: ArrowPrimitiveType>(
-    l: &Numbers<T>,
-    r: &Numbers<T>,
+/// Compares numbers in the type `T`, which contains those of both sides. `None` if `op` is no comparison.
+pub(super) fn comparison<L, R, T>(
+    op: BinaryOp,
+    l: &Numbers<L>,
+    r: &Numbers<R>,
     len: usize,
-    f: impl Fn(T::Native, T::Native) -> bool,
+) -> Option<Column>
+where
+    L: ArrowPrimitiveType<Native: Into<T>>,
+    R: ArrowPrimitiveType<Native: Into<T>>,
+    T: PartialOrd,
+{
+    Some(match op {
+        BinaryOp::Eq => compare(l, r, len, |a, b| T::eq(&a.into(), &b.into())),
+        BinaryOp::NotEq => compare(l, r, len, |a, b| T::ne(&a.into(), &b.into())),
+        BinaryOp::Lt => compare(l, r, len, |a, b| T::lt(&a.into(), &b.into())),
+        BinaryOp::LtEq => compare(l, r, len, |a, b| T::le(&a.into(), &b.into())),
+        BinaryOp::Gt => compare(l, r, len, |a, b| T::gt(&a.into(), &b.into())),
+        BinaryOp::GtEq => compare(l, r, len, |a, b| T::ge(&a.into(), &b.into())),
+        _ => return None,
+    })
+}
+
+/// Compares numbers. Null rows yield false.
+fn compare<L: ArrowPrimitiveType, R: ArrowPrimitiveType>(
+    l: &Numbers<L>,
+    r: &Numbers<R>,
+    len: usize,
+    f: impl Fn(L::Native, R::Native) -> bool,
 ) -> Column {
     // Most comparisons are between a column and a constant. A dedicated loop for that case is several times faster than
     // the general one.
@@ -229,102 +272,13 @@ fn float_op(
             },
         )),
         BinaryOp::Mod => Column::Float(arithmetic(l, r, len, |a, b| a % b)),
-        BinaryOp::Eq => compare(l, r, len, |a, b| a == b),
-        BinaryOp::NotEq => compare(l, r, len, |a, b| a != b),
-        BinaryOp::Lt => compare(l, r, len, |a, b| a < b),
-        BinaryOp::LtEq => compare(l, r, len, |a, b| a <= b),
-        BinaryOp::Gt => compare(l, r, len, |a, b| a > b),
-        BinaryOp::GtEq => compare(l, r, len, |a, b| a >= b),
-        _ => return None,
-    };
-    Some(column)
-}
-
-fn integer_op(
-    op: BinaryOp,
-    l: &Numbers<Int64Type>,
-    r: &Numbers<Int64Type>,
-    len: usize,
-) -> Option<Column> {
-    let column = match op {
-        BinaryOp::Add => Column::Integer(arithmetic(l, r, len, i64::wrapping_add)),
-        BinaryOp::Sub => Column::Integer(arithmetic(l, r, len, i64::wrapping_sub)),
-        BinaryOp::Mul => Column::Integer(arithmetic(l, r, len, i64::wrapping_mul)),
-        BinaryOp::Div => Column::Integer(arithmetic(l, r, len, |a, b| {
-            if b == 0 { 0 } else { a.wrapping_div(b) }
-        })),
-        BinaryOp::Mod => Column::Integer(arithmetic(l, r, len, |a, b| {
-            if b == 0 { 0 } else { a.wrapping_rem(b) }
-        })),
-        BinaryOp::BitAnd => Column::Integer(arithmetic(l, r, len, |a, b| a & b)),
-        BinaryOp::BitOr => Column::Integer(arithmetic(l, r, len, |a, b| a | b)),
-        BinaryOp::BitXor => Column::Integer(arithmetic(l, r, len, |a, b| a ^ b)),
-        BinaryOp::Eq => compare(l, r, len, |a, b| a == b),
-        BinaryOp::NotEq => compare(l, r, len, |a, b| a != b),
-        BinaryOp::Lt => compare(l, r, len, |a, b| a < b),
-        BinaryOp::LtEq => compare(l, r, len, |a, b| a <= b),
-        BinaryOp::Gt => compare(l, r, len, |a, b| a > b),
-        BinaryOp::GtEq => compare(l, r, len, |a, b| a >= b),
-        _ => return None,
-    };
-    Some(column)
-}
-
-/// Applies `op` if at least one side is unsigned. Arithmetic wraps in 64 bits. Comparisons use the numeric values, so a
-/// negative number is less than every unsigned one.
-fn unsigned_op(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option<Column> {
-    let l = unsigneds(lhs);
-    let r = unsigneds(rhs);
-    let is_negative = |operand: &Operand, row: usize| match operand {
-        Operand::Column(Column::Integer(a)) => a.value(row) < 0,
-        Operand::Scalar(Value::Integer(v)) => *v < 0,
-        _ => false,
-    };
-
-    let compare_with = |f: fn(i128, i128) -> bool| {
-        let widen = |operand: &Operand, bits: u64, row: usize| {
-            if is_negative(operand, row) {
-                i128::from(bits.cast_signed())
-            } else {
-                i128::from(bits)
-            }
-        };
-        let values = BooleanBuffer::collect_bool(len, |row| {
-            f(widen(lhs, l.value(row), row), widen(rhs, r.value(row), row))
-        });
-        let values = match combined_nulls(&l, &r) {
-            Some(nulls) => &values & nulls.inner(),
-            None => values,
-        };
-        Column::Boolean(BooleanArray::new(values, None))
-    };
-
-    let column = match op {
-        BinaryOp::Add => Column::Unsigned(arithmetic(&l, &r, len, u64::wrapping_add)),
-        BinaryOp::Sub => Column::Unsigned(arithmetic(&l, &r, len, u64::wrapping_sub)),
-        BinaryOp::Mul => Column::Unsigned(arithmetic(&l, &r, len, u64::wrapping_mul)),
-        BinaryOp::Div => Column::Unsigned(arithmetic(&l, &r, len, |a, b| {
-            a.checked_div(b).unwrap_or(0)
-        })),
-        BinaryOp::Mod => Column::Unsigned(arithmetic(&l, &r, len, |a, b| {
-            a.checked_rem(b).unwrap_or(0)
-        })),
-        BinaryOp::BitAnd => Column::Unsigned(arithmetic(&l, &r, len, |a, b| a & b)),
-        BinaryOp::BitOr => Column::Unsigned(arithmetic(&l, &r, len, |a, b| a | b)),
-        BinaryOp::BitXor => Column::Unsigned(arithmetic(&l, &r, len, |a, b| a ^ b)),
-        BinaryOp::Eq => compare_with(|a, b| a == b),
-        BinaryOp::NotEq => compare_with(|a, b| a != b),
-        BinaryOp::Lt => compare_with(|a, b| a < b),
-        BinaryOp::LtEq => compare_with(|a, b| a <= b),
-        BinaryOp::Gt => compare_with(|a, b| a > b),
-        BinaryOp::GtEq => compare_with(|a, b| a >= b),
-        _ => return None,
+        _ => return comparison::<_, _, f64>(op, l, r, len),
     };
     Some(column)
 }
 
 /// Returns two masks for a boolean operand: the rows that are true, and the rows that are not null.
-fn boolean_masks(operand: &Operand, len: usize) -> (BooleanBuffer, BooleanBuffer) {
+pub(super) fn boolean_masks(operand: &Operand, len: usize) -> (BooleanBuffer, BooleanBuffer) {
     let none = || BooleanBuffer::new_unset(len);
     let all = || BooleanBuffer::new_set(len);
     match operand {
@@ -351,8 +305,7 @@ fn boolean_op(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option<
         BinaryOp::Eq => &!&(&a ^ &b) & &(&has_a & &has_b),
         _ => return None,
     };
-    let is_bitwise = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
-    let nulls = is_bitwise.then(|| NullBuffer::new(&has_a | &has_b));
+    let nulls = is_bitwise(op).then(|| NullBuffer::new(&has_a | &has_b));
     Some(Column::Boolean(BooleanArray::new(values, nulls)))
 }
 

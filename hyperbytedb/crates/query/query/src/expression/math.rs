@@ -3,8 +3,8 @@
 use arrow_array::Float64Array;
 use influxql::ast::DataType;
 
-use super::Operand;
 use super::column::Column;
+use super::{Evaluation, IntegerResults, Operand, integer};
 
 /// A function that computes a number from the numbers of a single row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,13 +66,14 @@ impl MathFunction {
     }
 
     /// Applies the function. An undefined result is NaN, which the encoders write as null.
-    pub(super) fn evaluate(self, args: &[Operand], len: usize) -> Operand {
+    pub(super) fn evaluate(self, args: &[Operand], evaluation: &mut Evaluation) -> Operand {
+        let len = evaluation.len;
         let first = match args.first() {
             Some(operand) => operand.clone().into_column(len),
             None => Column::Null(len),
         };
         if self.keeps_type() {
-            return Operand::Column(self.apply_keeping_type(&first, len));
+            return Operand::Column(self.apply_keeping_type(&first, evaluation));
         }
         let column = match args.get(1) {
             None => unary_float(&first, |x| self.apply_unary(x)),
@@ -84,7 +85,7 @@ impl MathFunction {
         Operand::Column(column)
     }
 
-    fn apply_keeping_type(self, column: &Column, len: usize) -> Column {
+    fn apply_keeping_type(self, column: &Column, evaluation: &mut Evaluation) -> Column {
         match column {
             Column::Float(_) => unary_float(column, |x| match self {
                 MathFunction::Abs => x.abs(),
@@ -93,10 +94,14 @@ impl MathFunction {
                 _ => x.round(),
             }),
             Column::Integer(array) if self == MathFunction::Abs => {
-                Column::Integer(array.unary(i64::wrapping_abs))
+                if evaluation.integers == IntegerResults::Never {
+                    unary_float(column, f64::abs)
+                } else {
+                    integer::abs(array, evaluation)
+                }
             }
             Column::Integer(_) | Column::Unsigned(_) => column.clone(),
-            _ => Column::Null(len),
+            _ => Column::Null(evaluation.len),
         }
     }
 

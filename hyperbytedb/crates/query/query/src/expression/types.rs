@@ -4,7 +4,7 @@ use influxql::ast::{BinaryOp, DataType, Expr};
 use influxql::ensure_stack;
 use points::FieldType;
 
-use super::binary::is_comparison;
+use super::binary::{is_arithmetic, is_bitwise, is_comparison};
 use super::math::MathFunction;
 use crate::error::QueryError;
 
@@ -97,8 +97,8 @@ pub fn call_type(name: &str, args: &[Option<DataType>]) -> TypeResult {
         | "holt_winters"
         | "holt_winters_with_fit" => Some(DataType::Float),
         "count" | "count_hll" | "elapsed" => Some(DataType::Integer),
-        // A meter can fall.
-        "increase" if first == Some(DataType::Unsigned) => Some(DataType::Integer),
+        // Values can fall.
+        "difference" | "increase" if first == Some(DataType::Unsigned) => Some(DataType::Integer),
         _ => first,
     })
 }
@@ -151,9 +151,9 @@ pub fn binary_type(
     expr: &Expr,
     op: BinaryOp,
     lhs: &Expr,
-    left: Option<DataType>,
+    mut left: Option<DataType>,
     rhs: &Expr,
-    right: Option<DataType>,
+    mut right: Option<DataType>,
 ) -> TypeResult {
     use DataType::{Integer, Unsigned};
     let mismatch =
@@ -171,10 +171,8 @@ pub fn binary_type(
                 "cannot use {op_text} with an integer and unsigned literal"
             ));
         }
-        if !is_literal(integer) {
-            return mismatch(format!(
-                "cannot use {op_text} between an integer and unsigned, an explicit cast is required"
-            ));
+        if matches!(integer.without_parentheses(), Expr::Integer(0..)) {
+            (left, right) = (Some(Unsigned), Some(Unsigned));
         }
     }
 
@@ -197,11 +195,8 @@ pub fn binary_type(
 
 fn result_type(op: BinaryOp, left: DataType, right: DataType) -> Option<DataType> {
     use DataType::{Boolean, Float, Integer, String, Unsigned};
-    let is_bitwise = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
-    let is_arithmetic = matches!(
-        op,
-        BinaryOp::Add | BinaryOp::Sub | BinaryOp::Mul | BinaryOp::Div | BinaryOp::Mod
-    );
+    let is_bitwise = is_bitwise(op);
+    let is_arithmetic = is_arithmetic(op);
     if is_comparison(op) {
         return Some(Boolean);
     }
@@ -212,10 +207,10 @@ fn result_type(op: BinaryOp, left: DataType, right: DataType) -> Option<DataType
         (Float, Float | Integer | Unsigned) | (Integer | Unsigned, Float) if is_arithmetic => {
             Some(Float)
         }
-        (Integer, Integer) if is_arithmetic || is_bitwise => Some(Integer),
-        (Unsigned, Integer | Unsigned) | (Integer, Unsigned) if is_arithmetic || is_bitwise => {
-            Some(Unsigned)
-        }
+        (Integer, Integer) if is_bitwise => Some(Integer),
+        (Unsigned, Unsigned) if is_arithmetic && op != BinaryOp::Sub => Some(Unsigned),
+        (Integer | Unsigned, Integer | Unsigned) if is_arithmetic => Some(Integer),
+        (Integer | Unsigned, Integer | Unsigned) if is_bitwise => Some(Unsigned),
         (String, String) if matches!(op, BinaryOp::EqRegex | BinaryOp::NotEqRegex) => Some(Boolean),
         _ => None,
     }

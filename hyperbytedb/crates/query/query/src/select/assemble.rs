@@ -52,14 +52,15 @@ impl RowAssembler {
 
         let field_bytes = fields.len() * CELL_BYTES;
         let slices = slice_blocks(Box::new(joined), &budget, move |_| field_bytes);
+        let scan_budget = budget.scan_budget();
         Box::new(slices.map(move |block| {
             let block = block?;
             let (inputs, tags) = block.columns.split_at(block.columns.len() - tag_count);
             let columns = fields
                 .iter()
-                .map(|field| field.evaluate(inputs, block.len()))
-                .chain(tags.iter().cloned())
-                .collect();
+                .map(|field| field.evaluate(inputs, block.len(), &scan_budget))
+                .chain(tags.iter().cloned().map(Ok))
+                .collect::<Result<_, _>>()?;
             Ok(Block { columns, ..block })
         }))
     }
@@ -132,7 +133,8 @@ impl RowAssembler {
                         *column = filled.clone();
                         continue;
                     }
-                    *column = fill_nulls(Column::nulls(Some(data_type), len), self.fill)?;
+                    *column =
+                        fill_nulls(Column::nulls(Some(data_type), len), self.fill, &self.budget)?;
                     memory.grow(column.bytes())?;
                     shared.push((data_type, column.clone()));
                 }
@@ -142,7 +144,7 @@ impl RowAssembler {
                     memory.grow(text_bytes)?;
                     memory.shrink(text_bytes + column.bytes());
 
-                    *column = fill_nulls(column.clone(), self.fill)?;
+                    *column = fill_nulls(column.clone(), self.fill, &self.budget)?;
                     memory.grow(column.bytes())?;
                 }
             }

@@ -5,6 +5,7 @@ use influxql::ast::{DataType, Fill, FillNumber};
 
 use crate::blocks::GroupSeries;
 use crate::error::QueryError;
+use crate::exact_sum::float_difference;
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
 use crate::memory_budget::MemoryBudget;
@@ -16,23 +17,37 @@ const CHECK_INTERVAL_BUCKETS: usize = 1 << 14;
 const ROW_BYTES: usize = 32;
 
 /// Converts the number of `fill(n)` to a value.
-#[must_use]
-pub fn fill_value(n: FillNumber) -> Value {
+fn fill_value(n: FillNumber) -> Value {
     match n {
         FillNumber::Float(v) => Value::Float(v),
         FillNumber::Integer(v) => Value::Integer(v),
     }
 }
 
-/// Converts the fill number to a column's type as InfluxDB does: 7.9 becomes 7 in an integer column, the empty string
-/// in a string column, and false in a boolean column.
-fn cast_fill_value(value: &Value, data_type: Option<DataType>) -> Value {
-    match data_type {
+/// Replaces the nulls of a column by the number of `fill(n)`, which is converted to the column's type as InfluxDB does:
+/// 7.9 becomes 7 in an integer column, the empty string in a string column, and false in a boolean column.
+fn fill_with_number(
+    column: &Column,
+    n: FillNumber,
+    budget: &MemoryBudget,
+) -> Result<Column, QueryError> {
+    let number = fill_value(n);
+    let is_negative = matches!(number.cast(DataType::Integer), Value::Integer(..0));
+    let value = match column.data_type() {
         Some(DataType::String | DataType::Tag) => Value::String(String::new()),
         Some(DataType::Boolean) => Value::Boolean(false),
-        Some(other) => value.cast(other),
-        None => value.clone(),
-    }
+        Some(DataType::Unsigned) if is_negative && column.null_count() > 0 => {
+            budget.scan_budget().report_overflow(QueryError::Invalid(
+                "fill() cannot put a negative number among unsigned integers: add ::float to the field, as in \
+                 max(bytes::float)"
+                    .to_owned(),
+            ))?;
+            Value::Null
+        }
+        Some(other) => number.cast(other),
+        None => number,
+    };
+    Ok(replace_nulls(column, &value))
 }
 
 /// Adds rows for the missing buckets of one group. The times in `series` must be bucket starts. Stops after `max_rows`
@@ -109,7 +124,7 @@ pub fn fill(
     if fill == Fill::Previous {
         text_memory.grow(plan.repeated_text_bytes(&series.values))?;
     }
-    plan.build(series, fill, buckets)
+    plan.build(series, fill, buckets, budget)
 }
 
 /// The rows of the filled series.
@@ -149,6 +164,7 @@ impl FillPlan {
         series: GroupSeries,
         fill: Fill,
         buckets: &TimeBuckets,
+        budget: &MemoryBudget,
     ) -> Result<GroupSeries, QueryError> {
         let row_indices: UInt64Array = self
             .rows
@@ -159,13 +175,7 @@ impl FillPlan {
 
         let values = match fill {
             Fill::Null | Fill::None | Fill::Hold { .. } => series.values.take(&row_indices)?,
-            Fill::Number(n) => {
-                let column = series.values.take(&row_indices)?;
-                replace_nulls(
-                    &column,
-                    &cast_fill_value(&fill_value(n), column.data_type()),
-                )
-            }
+            Fill::Number(n) => fill_with_number(&series.values.take(&row_indices)?, n, budget)?,
             Fill::Previous => {
                 let previous: UInt64Array = self
                     .rows
@@ -246,10 +256,10 @@ impl GapPosition {
         match (before, after) {
             (Value::Float(a), Value::Float(b)) => Value::Float((b - a) / span * offset + a),
             (Value::Integer(a), Value::Integer(b)) => {
-                Value::Integer((b.wrapping_sub(*a) as f64 / span * offset + *a as f64) as i64)
+                Value::Integer((float_difference(*a, *b) / span * offset + *a as f64) as i64)
             }
             (Value::Unsigned(a), Value::Unsigned(b)) => {
-                Value::Unsigned((b.wrapping_sub(*a) as f64 / span * offset + *a as f64) as u64)
+                Value::Unsigned((float_difference(*a, *b) / span * offset + *a as f64) as u64)
             }
             _ => Value::Null,
         }
@@ -293,22 +303,19 @@ pub fn filled_text_bytes(column: &Column, fill: Fill) -> usize {
 
 /// Fills the nulls in a result column. `fill(n)` replaces them with `n`, and `fill(previous)` with the value of the
 /// previous row. Other fill modes leave them null.
-pub fn fill_nulls(column: Column, fill: Fill) -> Result<Column, QueryError> {
+pub fn fill_nulls(column: Column, fill: Fill, budget: &MemoryBudget) -> Result<Column, QueryError> {
     if column.null_count() == 0 {
         return Ok(column);
     }
     match fill {
         Fill::Null | Fill::None | Fill::Linear | Fill::Hold { .. } => Ok(column),
-        Fill::Number(n) => {
-            Ok(match column.data_type() {
-                // The number is shown even in a column of strings.
-                Some(DataType::String | DataType::Tag | DataType::Boolean) => {
-                    column.fill_nulls_mixed(&fill_value(n))
-                }
-                Some(data_type) => replace_nulls(&column, &fill_value(n).cast(data_type)),
-                None => replace_nulls(&column, &fill_value(n)),
-            })
-        }
+        Fill::Number(n) => match column.data_type() {
+            // The number is shown even in a column of strings.
+            Some(DataType::String | DataType::Tag | DataType::Boolean) => {
+                Ok(column.fill_nulls_mixed(&fill_value(n)))
+            }
+            _ => fill_with_number(&column, n, budget),
+        },
         Fill::Previous => {
             let mut last = None;
             let rows: UInt64Array = (0..column.len())

@@ -77,16 +77,18 @@ pub(super) fn run_raw<'a>(
 
     let mut limit = GroupLimit::new(select.limit, select.offset);
     let mut filler = NullFiller::new(scope.fill, types);
+    let budget = scans.budget.clone();
+    let scan_budget = budget.scan_budget();
     Ok(Box::new(input.filter_map(move |block| {
         let block = block.and_then(|block| {
             let Some(block) = limit.apply(&block) else {
                 return Ok(None);
             };
-            let columns = filler.apply(&block)?;
+            let columns = filler.apply(&block, &budget)?;
             let columns = outputs
                 .iter()
-                .map(|output| output.evaluate(&columns, block.len()))
-                .collect();
+                .map(|output| output.evaluate(&columns, block.len(), &scan_budget))
+                .collect::<Result<_, _>>()?;
             Ok(Some(Block { columns, ..block }))
         });
         block.transpose()
@@ -175,7 +177,7 @@ impl NullFiller {
         }
     }
 
-    fn apply(&mut self, block: &Block) -> Result<Vec<Column>, QueryError> {
+    fn apply(&mut self, block: &Block, budget: &MemoryBudget) -> Result<Vec<Column>, QueryError> {
         if matches!(self.fill, Fill::Null | Fill::None | Fill::Linear) {
             return Ok(block.columns.clone());
         }
@@ -186,7 +188,7 @@ impl NullFiller {
         let columns = block
             .columns
             .iter()
-            .map(|column| fill_nulls(column.clone(), self.fill))
+            .map(|column| fill_nulls(column.clone(), self.fill, budget))
             .collect::<Result<Vec<_>, _>>()?;
         if self.fill != Fill::Previous {
             return Ok(columns);

@@ -6,7 +6,7 @@ mod untidy;
 use std::sync::Arc;
 
 use super::memory::MemoryDatabase;
-use super::{SECOND, context, run, run_with};
+use super::{SECOND, context, rows, run, run_with};
 use crate::context::QueryContext;
 use crate::expression::value::Value;
 use crate::scan_budget::{RepeatedTimes, ScanBudget};
@@ -41,21 +41,6 @@ fn meter(readings: impl IntoIterator<Item = Value>) -> MemoryDatabase {
     let mut db = MemoryDatabase::with_database("db");
     write(&mut db, "a", "v", &Vec::from_iter((1..).zip(readings)));
     db
-}
-
-/// The rows of all series as JSON, separated by spaces, or else the error.
-fn rows(db: &MemoryDatabase, text: &str) -> String {
-    let result = run(db, text);
-    if result.contains("\"error\"") {
-        return result;
-    }
-
-    let series: Vec<&str> = result
-        .split("\"values\":")
-        .skip(1)
-        .filter_map(|rest| rest.split('}').next())
-        .collect();
-    series.join(" ")
 }
 
 #[test]

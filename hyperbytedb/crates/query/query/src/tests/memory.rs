@@ -735,7 +735,7 @@ fn distribution_aggregate(
             let sorted = by_value();
             let (lower, upper) = (&sorted[(count - 1) / 2].1, &sorted[count / 2].1);
             let distance = match (lower, upper) {
-                (Value::Integer(a), Value::Integer(b)) => b.wrapping_sub(*a) as f64,
+                (Value::Integer(a), Value::Integer(b)) => b.abs_diff(*a) as f64,
                 (a, b) => float(b) - float(a),
             };
             (None, Value::Float(float(lower) + distance / 2.0))

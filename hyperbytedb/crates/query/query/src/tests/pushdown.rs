@@ -67,11 +67,12 @@ proptest! {
             &memory,
             &format!("SELECT {function} FROM (SELECT f, i FROM m) {tail}"),
         );
+        let can_overflow = function == "sum(i)" || function == "spread(i)";
         // A failing statement may have sent some series already, and only one of the two may compute buckets beyond LIMIT.
         match [&pushed, &computed].map(|result| result.contains("does not fit 64 bits")) {
             [false, false] => prop_assert_eq!(pushed, computed),
-            [true, true] => prop_assert_eq!(function, "sum(i)"),
-            _ => prop_assert!(function == "sum(i)" && !limit.is_empty(), "{pushed} and {computed}"),
+            [true, true] => prop_assert!(can_overflow, "{pushed}"),
+            _ => prop_assert!(can_overflow && !limit.is_empty(), "{pushed} and {computed}"),
         }
     }
 }

@@ -5,6 +5,7 @@ use arrow_array::Array;
 use super::{float_series, float_values};
 use crate::blocks::GroupSeries;
 use crate::error::QueryError;
+use crate::exact_sum::float_difference;
 use crate::expression::column::Column;
 use crate::memory_budget::{MemoryBudget, Reservation};
 use crate::window::TimeBuckets;
@@ -123,7 +124,7 @@ impl Integrator {
     }
 
     fn area(&self, from: (i64, f64), to: (i64, f64)) -> f64 {
-        0.5 * (to.1 + from.1) * (to.0.wrapping_sub(from.0) as f64 / self.unit as f64)
+        0.5 * (to.1 + from.1) * (float_difference(from.0, to.0) / self.unit as f64)
     }
 }
 

@@ -98,7 +98,7 @@ fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(
         writer.selection = Some(Selection::default());
     }
 
-    let mut has_omitted_sums = false;
+    let mut has_omitted_results = false;
     for select in &request.selects {
         let context = QueryContext {
             deadline: running.deadline,
@@ -111,7 +111,7 @@ fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(
         running.list_as(RunningText::InfluxQl(query.clone()));
         let add = |rows: &_| writer.add(select, &context, rows);
         running.select_statement(&query.statements[0], &context, add)?;
-        has_omitted_sums |= context.scan_budget.has_omitted_sums();
+        has_omitted_results |= context.scan_budget.has_omitted_results();
     }
 
     let selection = writer.selection.take();
@@ -123,8 +123,8 @@ fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(
         selection.remove_others(service, &target, origin, &times?)?;
     }
 
-    if has_omitted_sums {
-        let reason = "partial write: left out the sums of integers that do not fit 64 bits; to store them, name their \
+    if has_omitted_results {
+        let reason = "partial write: left out the integer results that do not fit 64 bits; to store them, name their \
                       field with ::float, as in sum(bytes::float)";
         return Err(QueryError::WriteRejected(reason.to_string()));
     }

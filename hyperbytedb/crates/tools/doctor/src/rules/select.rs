@@ -172,6 +172,16 @@ pub const RULES: &[HarmlessRule] = &[
         },
     },
     HarmlessRule {
+        id: "integer-overflow",
+        description: "InfluxDB returns a wrong number if a result of integers does not fit their type.",
+        explains: |_, difference| {
+            let wrapped_and_signed = difference.old.as_u64().zip(difference.new.as_i64());
+            wrapped_and_signed.is_some_and(|(old, new)| new < 0 && old.cast_signed() == new)
+                || (only_new_fails_with(difference, "the result of")
+                    && only_new_fails_with(difference, "does not fit 64 bits"))
+        },
+    },
+    HarmlessRule {
         id: "percentile-of-few-points",
         description: "InfluxDB's result ends at a time bucket or a group that has too few points for its percentile.",
         explains: |exchange, difference| {

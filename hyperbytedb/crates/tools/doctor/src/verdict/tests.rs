@@ -242,6 +242,14 @@ fn rules_match_only_documented_differences() {
         matching_rule("SELECT mean(v) FROM m", &first, &second),
         None
     );
+    let wrapped = rows(json!([[1, u64::MAX - 499]]));
+    for (value, expected) in [(-500, Some("integer-overflow")), (-501, None)] {
+        let signed = rows(json!([[1, value]]));
+        assert_eq!(
+            matching_rule("SELECT rx - tx FROM m", &wrapped, &signed),
+            expected
+        );
+    }
     let policy_reply = |columns: &[&str], row: Value| {
         series_reply(json!([{ "columns": columns, "values": [row] }]))
     };

@@ -357,7 +357,9 @@ impl AggregatePlan<'_> {
         }
         for (call, accumulator) in self.calls.iter().zip(&total.accumulators) {
             if accumulator.has_overflow() {
-                self.budget.report_overflow(Some(&call.field.name))?;
+                let field = Some(call.field.name.clone());
+                self.budget
+                    .report_overflow(QueryError::SumOverflow { field })?;
             }
         }
 

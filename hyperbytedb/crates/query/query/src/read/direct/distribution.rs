@@ -24,7 +24,7 @@ impl NumericValue for i64 {
         usize::try_from(self.checked_sub(low)?).ok()
     }
     fn minus(self, smaller: i64) -> f64 {
-        self.wrapping_sub(smaller) as f64
+        self.abs_diff(smaller) as f64
     }
     fn add_offset(self, steps: usize) -> i64 {
         self.wrapping_add_unsigned(steps as u64)
@@ -39,7 +39,7 @@ impl NumericValue for u64 {
         usize::try_from(self.checked_sub(low)?).ok()
     }
     fn minus(self, smaller: u64) -> f64 {
-        self.wrapping_sub(smaller) as f64
+        self.abs_diff(smaller) as f64
     }
     fn add_offset(self, steps: usize) -> u64 {
         self.wrapping_add(steps as u64)

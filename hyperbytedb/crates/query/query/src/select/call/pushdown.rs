@@ -6,18 +6,18 @@ use std::sync::Arc;
 use influxql::ast::{DataType, Expr};
 
 use super::{GroupStream, GroupValues, Grouping, LeafCall, from_rows};
-use crate::aggregate::ReduceFunction;
+use crate::aggregate::{ReduceFunction, spread};
 use crate::blocks::GroupSeries;
 use crate::blocks::{Block, PeekableBlocks, read_all};
 use crate::distinct::DistinctList;
 use crate::error::QueryError;
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::column_type;
-use crate::expression::value::Value;
 use crate::plan::filter::{TableFilter, for_table};
 use crate::plan::predicate;
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
 use crate::scan::{AggregateCall, AggregateFunction, Scan, ScanOutput, ScanWindow};
+use crate::scan_budget::ScanBudget;
 use crate::select::source::{self, ScanContext, readable_field, tables_by_name};
 use crate::window::MIN_TIME;
 
@@ -224,6 +224,7 @@ fn push_down_table<'a>(
     }
 
     let mut blocks = PeekableBlocks::new(blocks);
+    let budget = scans.budget.scan_budget();
     let unbounded = first.buckets.every == 0 && first.buckets.time.first <= MIN_TIME;
     Ok(Some(Box::new(std::iter::from_fn(move || {
         let next_group = || -> Result<Option<GroupValues>, QueryError> {
@@ -240,7 +241,7 @@ fn push_down_table<'a>(
             let Some(block) = block else { return Ok(None) };
             let leaves = leaf_columns
                 .iter()
-                .map(|columns| extract_series(&block, columns, unbounded))
+                .map(|columns| extract_series(&block, columns, unbounded, &budget))
                 .collect::<Result<_, _>>()?;
             Ok(Some(GroupValues {
                 key: Arc::clone(&key),
@@ -313,6 +314,7 @@ fn extract_series(
     block: &Block,
     columns: &LeafColumns,
     unbounded: bool,
+    budget: &ScanBudget,
 ) -> Result<GroupSeries, QueryError> {
     let column =
         |index: usize| {
@@ -330,7 +332,7 @@ fn extract_series(
             }
             column(*index)?
         }
-        LeafColumns::Difference(max, min) => difference(&column(*max)?, &column(*min)?),
+        LeafColumns::Difference(max, min) => spreads(&column(*min)?, &column(*max)?, budget)?,
     };
     if unbounded && !matches!(columns, LeafColumns::ValueAndTime(_)) {
         times.fill(MIN_TIME);
@@ -343,16 +345,10 @@ fn extract_series(
     .without_nulls()
 }
 
-fn difference(max: &Column, min: &Column) -> Column {
+fn spreads(min: &Column, max: &Column, budget: &ScanBudget) -> Result<Column, QueryError> {
     let mut out = ColumnBuilder::new(max.data_type());
     for row in 0..max.len() {
-        let value = match (max.value(row), min.value(row)) {
-            (Value::Float(a), Value::Float(b)) => Value::Float(a - b),
-            (Value::Integer(a), Value::Integer(b)) => Value::Integer(a.wrapping_sub(b)),
-            (Value::Unsigned(a), Value::Unsigned(b)) => Value::Unsigned(a.wrapping_sub(b)),
-            _ => Value::Null,
-        };
-        out.push(&value);
+        out.push(&spread(&min.value(row), &max.value(row), budget)?);
     }
-    out.finish()
+    Ok(out.finish())
 }
