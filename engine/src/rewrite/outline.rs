@@ -190,8 +190,9 @@ impl<'a> Outline<'a> {
 
     /// The name in lower case, if a bracket follows it.
     pub fn function(&self, index: usize) -> Option<String> {
-        let name = self.is_symbol(index + 1, '(').then(|| self.name(index))?;
-        Some(name?.to_ascii_lowercase())
+        let name = self.name(index)?;
+        self.is_symbol(index + 1, '(')
+            .then(|| name.to_ascii_lowercase())
     }
 
     /// As [`Self::function`], but not for the name of a table before a list of its columns.
