@@ -22,6 +22,7 @@ const GUESSES_MAX: usize = 32;
 pub(super) enum Rule {
     MixedNumbers,
     Decimals,
+    Products,
     NullForEmpty,
     NullableAggregate,
     NullKeysOfTotals,

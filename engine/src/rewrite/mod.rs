@@ -39,6 +39,7 @@ mod outer_nulls;
 mod outline;
 mod partials;
 mod planned;
+mod products;
 mod quantiles;
 mod repeats;
 mod set_operations;
@@ -174,6 +175,7 @@ pub fn rewrite(
 
     // These rules ask about the whole statement, so it must be valid by now.
     tags::rewrite(&mut rewriter, untyped_names);
+    products::rewrite(&mut rewriter);
     quantiles::rewrite(&mut rewriter);
     empty_groups::rewrite(&mut rewriter, statement);
     units::add_seconds_to_texts(&mut rewriter);

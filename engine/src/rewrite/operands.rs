@@ -132,15 +132,20 @@ pub(super) fn value_starting_at(outline: &Outline<'_>, start: usize) -> Span {
     }
 }
 
+/// The value that ends before `end`, with its signs.
+pub(super) fn factor_before(outline: &Outline<'_>, end: usize) -> Span {
+    let mut start = value_ending_at(outline, end.saturating_sub(1)).start;
+    while start > 0 && outline.is_symbol(start - 1, '-') && outline.is_operand(start - 1) {
+        start -= 1;
+    }
+    start..end
+}
+
 /// The left operand of the `*` or `/` at `index`.
 pub(super) fn product_before(outline: &Outline<'_>, index: usize) -> Span {
     let mut operator = index;
     loop {
-        let mut start = value_ending_at(outline, operator.saturating_sub(1)).start;
-        while start > 0 && outline.is_symbol(start - 1, '-') && outline.is_operand(start - 1) {
-            start -= 1;
-        }
-
+        let start = factor_before(outline, operator).start;
         operator = start.wrapping_sub(1);
         let is_product = "*/%".chars().any(|c| outline.is_symbol(operator, c))
             || outline.is_any_keyword(operator, &["div", "mod"]);

@@ -15,6 +15,7 @@ fn numbers_of_different_types_give_the_standard_answers() {
         integer_in_an_array_after_in_keeps_its_digits_beside_a_float,
         cast_to_a_decimal_rounds_a_half_away_from_zero,
         quotient_of_a_decimal_is_a_float,
+        product_of_integers_that_is_divided_does_not_wrap_around,
     ]);
 }
 
@@ -147,4 +148,30 @@ fn quotient_of_a_decimal_is_a_float(databases: &Databases) {
     let beside_others = "SELECT count(coalesce(d / 2, d)), sum(if(id = 1, d / 2, d)), sum(coalesce(d / 2, id)) \
                          FROM (SELECT id, nullIf(id, 3)::numeric(10, 2) AS d FROM burst)";
     assert_eq!(databases.sql.rows(beside_others), json!([[3, 2.5, 4.5]]));
+}
+
+fn product_of_integers_that_is_divided_does_not_wrap_around(databases: &Databases) {
+    // DuckDB refuses an overflow, so its products have 128 bits.
+    let pairs = [
+        "SELECT 7500000000# * 8 * 1000000000 / 6e19",
+        "SELECT id# * 7500000000 * 1000000000 / 6e19 FROM m ORDER BY id",
+        "SELECT 0.5 * -(id# * (7500000000# * 9000000000)) / 7e19 FROM m ORDER BY id",
+        "SELECT id / 7e19 * (id# * 9000000000000000000) / 100 FROM m ORDER BY id",
+        "SELECT id % 7# * 9000000000000000000 / 1e19, id * 3 % 7 / 2 FROM m ORDER BY id",
+        "SELECT 9000000000000000000# * (id - lag(id, 3) OVER w) / 1e19 FROM m WINDOW w AS (ORDER BY id) ORDER BY id",
+        "SELECT sum(id)# * 9000000000000000000 / count(*) / 1e19 FROM m GROUP BY host ORDER BY host",
+        "SELECT id# * 9000000000000000000 / 1e19, count(*) FROM m GROUP BY id# * 9000000000000000000 / 1e19 ORDER BY 1",
+        "SELECT count(*) FROM m WHERE id# * 9000000000000000000 / 2 > 1e19",
+        "SELECT id * 3 / 2 FROM m GROUP BY id * 3 ORDER BY 1",
+    ]
+    .map(|text| (text.replace('#', ""), text.replace('#', "::hugeint")));
+    databases.assert_equivalent(&pairs);
+
+    let unchanged = "SELECT toString(id * -8 / 2), toTypeName(id * 8), toTypeName(id * 8 / toDecimal64(2, 1)) FROM m WHERE id = 0";
+    assert_eq!(
+        databases.sql.rows(unchanged),
+        json!([["0", "Nullable(Int64)", "Nullable(Decimal(18, 1))"]])
+    );
+    databases
+        .assert_names_stay(&["SELECT id * 8 / 2, 100 * sum(id) / count(*) FROM m GROUP BY id"]);
 }
