@@ -1,5 +1,7 @@
 //! `ORDER BY … WITH FILL`.
 
+mod key_expressions;
+
 use std::ops::Range;
 
 use sql_protocol::EngineError;
@@ -26,27 +28,34 @@ struct FilledKey {
 
 impl FilledKey {
     fn parse(outline: &Outline<'_>, span: Span) -> Option<Self> {
-        const MODIFIERS: [&str; 6] = ["asc", "ascending", "desc", "descending", "nulls", "with"];
-        let find = |start: usize, keywords: &[&str]| {
-            let mut following = outline.level(start..span.end).skip(1);
-            following.find(|&index| {
-                !outline.is_operand(index) && outline.is_any_keyword(index, keywords)
-            })
-        };
+        let find =
+            |start: usize, keywords: &[&str]| find_keyword(outline, start..span.end, keywords);
         let with = find(span.start, &["with"]).filter(|i| outline.is_keyword(i + 1, "fill"))?;
         let bound = |keyword: &str| {
             let start = find(with, &[keyword])? + 1;
             Some(start..find(start, &["to", "step", "staleness"]).unwrap_or(span.end))
         };
-        let end = find(span.start, &MODIFIERS)?;
+        let expression = sort_expression(outline, span.clone());
         Some(Self {
-            expression: span.start..end,
-            is_descending: outline.is_any_keyword(end, &["desc", "descending"]),
+            is_descending: outline.is_any_keyword(expression.end, &["desc", "descending"]),
+            expression,
             from: bound("from"),
             to: bound("to"),
             step: bound("step"),
         })
     }
+}
+
+/// The first of the keywords after the span's first token.
+fn find_keyword(outline: &Outline<'_>, span: Span, keywords: &[&str]) -> Option<usize> {
+    let mut following = outline.level(span).skip(1);
+    following.find(|&index| !outline.is_operand(index) && outline.is_any_keyword(index, keywords))
+}
+
+/// A key of `ORDER BY` without its modifiers.
+fn sort_expression(outline: &Outline<'_>, key: Span) -> Span {
+    const MODIFIERS: [&str; 6] = ["asc", "ascending", "desc", "descending", "nulls", "with"];
+    key.start..find_keyword(outline, key.clone(), &MODIFIERS).unwrap_or(key.end)
 }
 
 pub(super) fn rewrite(
@@ -70,6 +79,7 @@ pub(super) fn rewrite(
                  last_value(value) OVER (PARTITION BY series ORDER BY bucket) from it",
             ));
         }
+        key_expressions::check(rewriter, select, &key)?;
         check_fractional_step(rewriter, select, &key)?;
         let key = align_to_grid(rewriter, select, key)?;
         cast_bounds(rewriter, times, select, key)?;
@@ -78,16 +88,16 @@ pub(super) fn rewrite(
 }
 
 /// The selected expression that a key names by its alias or position, or else the key itself.
-fn key_definition(outline: &Outline<'_>, select: &Select, key: &FilledKey) -> Span {
+fn key_definition(outline: &Outline<'_>, select: &Select, key: &Span) -> Span {
     let items = outline.items(select, Clause::Select);
-    let first = outline.tokens[key.expression.start].value();
+    let first = outline.tokens[key.start].value();
     let is_selected = |position: usize| {
         let alias = items[position].alias.as_deref();
-        key.expression.len() == 1 && (alias == Some(&*first) || first == (position + 1).to_string())
+        key.len() == 1 && (alias == Some(&*first) || first == (position + 1).to_string())
     };
     match (0..items.len()).find(|&position| is_selected(position)) {
         Some(position) => items[position].expression.clone(),
-        None => key.expression.clone(),
+        None => key.clone(),
     }
 }
 
@@ -108,7 +118,7 @@ fn check_fractional_step(
         return Ok(());
     };
 
-    let definition = rewriter.text(key_definition(rewriter.outline, select, key));
+    let definition = rewriter.text(key_definition(rewriter.outline, select, &key.expression));
     let from = select
         .clause(Clause::From)
         .map_or("system.one".to_owned(), |from| rewriter.text(from));
@@ -136,7 +146,7 @@ fn align_to_grid(
     select: &Select,
     mut key: FilledKey,
 ) -> Result<FilledKey, EngineError> {
-    let definition = key_definition(rewriter.outline, select, &key);
+    let definition = key_definition(rewriter.outline, select, &key.expression);
     let Some(grid) = Grid::for_key(rewriter, select, definition)? else {
         return Ok(key);
     };
@@ -259,7 +269,7 @@ fn in_calendar_days(
 fn key_type(rewriter: &Rewriter<'_>, select: &Select, key: &FilledKey) -> String {
     let outline = rewriter.outline;
     let value = if outline.is_kind(key.expression.start, TokenKind::Number) {
-        key_definition(outline, select, key)
+        key_definition(outline, select, &key.expression)
     } else {
         key.expression.clone()
     };
@@ -274,7 +284,7 @@ fn cast_bounds(
     key: FilledKey,
 ) -> Result<(), EngineError> {
     let outline = rewriter.outline;
-    let definition = key_definition(outline, select, &key);
+    let definition = key_definition(outline, select, &key.expression);
     if (key.from.is_none() && key.to.is_none())
         || !times.is_time(definition.clone(), &rewriter.edits)
     {

@@ -1,6 +1,7 @@
 //! `WITH FILL` gives the buckets of a range, and no others.
 
 use process_tests::random::{SeededRng, seed_or};
+use serde_json::json;
 
 use super::{Databases, NEW_YEAR, Points};
 use crate::random::{Choose, DAY, MINUTE, SECOND, format_time};
@@ -57,6 +58,8 @@ fn fill_invents_no_bucket_in_any_time_zone() {
         step_is_refused_only_if_a_change_of_the_clocks_takes_it_off_the_buckets,
         step_of_24_hours_follows_the_local_days,
         bounds_in_where_tell_whether_the_clocks_change,
+        expression_of_the_key_is_refused_and_works_outside_a_subquery,
+        expression_that_an_added_row_can_have_is_not_refused,
     ]);
 }
 
@@ -231,6 +234,53 @@ fn bounds_in_where_tell_whether_the_clocks_change(databases: &Databases) {
         databases.assert_refused(
             "once the clocks of their time zone change",
             &[&filled(&source)],
+        );
+    }
+}
+
+fn expression_of_the_key_is_refused_and_works_outside_a_subquery(databases: &Databases) {
+    databases.assert_refused(
+        "fill in a subquery and compute it outside",
+        &[
+            "SELECT toDate(time) AS t, extract(epoch FROM t), count() FROM m GROUP BY t ORDER BY t WITH FILL",
+            "SELECT toDate(time), toYear(toDate(time)) FROM m ORDER BY 1 WITH FILL",
+            "SELECT toDate(time) AS t, toYear(t) FROM m ORDER BY toDate(time) WITH FILL",
+            "SELECT toYear(t) FROM (SELECT toDate(time) AS t FROM m) AS d ORDER BY d.t WITH FILL",
+            "WITH toYear(t) AS y SELECT toDate(time) AS t, y FROM m ORDER BY t WITH FILL",
+            "SELECT toDate(time) AS t, toYear(t) AS y FROM m ORDER BY t WITH FILL, y INTERPOLATE",
+            "SELECT toDate(time) AS t, toStartOfMonth(time), count() FROM m GROUP BY ALL ORDER BY t WITH FILL",
+            "SELECT id, id * 2 FROM m ORDER BY id WITH FILL TO 50",
+        ],
+    );
+
+    databases.assert_equivalent(&[(
+        "SELECT extract(epoch FROM t) FROM (SELECT toStartOfDay(time) AS t FROM m WHERE id < 2 ORDER BY t \
+         WITH FILL STEP INTERVAL 1 DAY) ORDER BY t",
+        "SELECT epoch(range) FROM range(TIMESTAMP '2026-01-01', TIMESTAMP '2026-01-11', INTERVAL 1 DAY)",
+    )]);
+}
+
+fn expression_that_an_added_row_can_have_is_not_refused(databases: &Databases) {
+    for (value, order, expected) in [
+        ("t", "t WITH FILL", json!("2026-01-02")),
+        ("max(id) / toDayOfMonth(t)", "t WITH FILL", json!(null)),
+        ("min(time)", "t WITH FILL", json!(null)),
+        ("id * toDayOfMonth(t)", "t WITH FILL", json!(null)),
+        ("lag(id) OVER (ORDER BY t)", "t WITH FILL", json!(null)),
+        ("toYear(t)", "x DESC, t WITH FILL", json!(2026)),
+        (
+            "toDayOfMonth(t)",
+            "t WITH FILL INTERPOLATE (x AS x + 1)",
+            json!(2),
+        ),
+    ] {
+        let statement = format!(
+            "SELECT toDate(time) AS t, {value} AS x FROM m WHERE id < 2 GROUP BY t, id ORDER BY {order}"
+        );
+        assert_eq!(
+            databases.sql.rows(&statement)[1][1],
+            expected,
+            "{statement}"
         );
     }
 }
