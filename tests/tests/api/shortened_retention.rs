@@ -2,7 +2,8 @@
 
 use std::time::SystemTime;
 
-use process_tests::{Client, Node, Sandbox};
+use process_tests::{Client, Node, Sandbox, advice};
+use serde_json::json;
 
 const DAY_SECONDS: u64 = 86_400;
 
@@ -79,4 +80,52 @@ fn shortening_promises_no_wait_if_a_disk_is_short_or_nothing_is_removed() {
     let node = sandbox.start_unready();
     let warning = set_duration(node.client(), "20d").unwrap();
     assert!(warning.contains("cannot be taken back"), "{warning}");
+}
+
+#[test]
+fn shortening_below_the_interval_of_a_query_is_refused_until_its_advice_is_followed() {
+    let sandbox = Sandbox::new();
+    let node = start_with_ages(&sandbox, &[1]);
+    let client = node.client();
+    client.run(
+        "CREATE DATABASE e; \
+         CREATE CONTINUOUS QUERY daily ON d BEGIN SELECT sum(v) INTO e..days FROM m GROUP BY time(1d) END; \
+         CREATE CONTINUOUS QUERY own ON e BEGIN SELECT sum(v) INTO years FROM days GROUP BY time(1y) END; \
+         CREATE CONTINUOUS QUERY \"per month\" ON e BEGIN \
+         SELECT sum(v) INTO months FROM (SELECT v FROM d..m) GROUP BY time(1mo) END",
+    );
+    let token = [("Authorization", "Token any")];
+    let buckets = client
+        .send("GET", "/api/v2/buckets?name=d", &token, ())
+        .unwrap()
+        .json();
+    let by_id = buckets["buckets"][0]["links"]["self"].as_str().unwrap();
+    let patch = |path: &str, headers: &[(&str, &str)], days: u64| {
+        let body = json!({"retentionRules": [{"everySeconds": days * DAY_SECONDS}]});
+        client
+            .send("PATCH", path, headers, body.to_string())
+            .unwrap()
+    };
+
+    assert_eq!(set_duration(client, "30d"), None);
+    assert_eq!(patch(by_id, &token, 29).status, 200);
+    let refusal = client.query_error("", "ALTER RETENTION POLICY autogen ON d DURATION 28d");
+    for reply in [
+        patch(by_id, &token, 28),
+        patch("/api/v2/buckets/d%2Fautogen", &[], 28),
+    ] {
+        assert!((400..500).contains(&reply.status), "{}", reply.text());
+        assert!(
+            reply.text().contains("DROP CONTINUOUS QUERY"),
+            "{}",
+            reply.text()
+        );
+    }
+    assert_eq!(
+        client.rows("d", "SHOW RETENTION POLICIES")[0][1],
+        "696h0m0s"
+    );
+
+    client.run(advice::find(&refusal, "DROP CONTINUOUS QUERY"));
+    assert_eq!(set_duration(client, "7d"), None);
 }

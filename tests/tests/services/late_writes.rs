@@ -502,7 +502,9 @@ fn interval_that_outlasts_its_policy_by_two_days_is_whole_and_a_longer_one_is_re
     client.run(advice);
     client.run(&longer);
 
-    client.run("ALTER RETENTION POLICY raw ON d DURATION 2d");
+    client.run(
+        "DROP RETENTION POLICY raw ON d; CREATE RETENTION POLICY raw ON d DURATION 2d REPLICATION 1 DEFAULT",
+    );
     client.run(&longer);
     let warnings: Vec<Value> = site
         .statuses()

@@ -1,5 +1,7 @@
 //! What becomes of the results of continuous queries if the user follows the output.
 
+use std::time::SystemTime;
+
 use process_tests::{tools, wait};
 use serde_json::{Value, json};
 
@@ -204,16 +206,21 @@ fn each_target_in_which_a_removed_spike_remains_is_named_with_times_that_include
 #[test]
 fn target_is_named_if_the_node_has_begun_to_expire_the_points_of_a_corrected_interval() {
     let home = Home::new("m v=85\ndays v=85");
+    // The present interval began 29 days ago.
+    let now_s = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let offset_s = (now_s - 29 * 86_400) % (30 * 86_400);
     execute(
         home.node.client(),
-        "CREATE CONTINUOUS QUERY q ON d BEGIN SELECT max(v) AS v INTO days FROM m GROUP BY time(30d) END",
+        &format!(
+            "CREATE CONTINUOUS QUERY q ON d BEGIN SELECT max(v) AS v INTO days FROM m GROUP BY time(30d, {offset_s}s) END"
+        ),
     );
     let preview = || tools::run(&mut home.correct("UPDATE m SET v = 20", &[]));
     assert!(!preview().contains("Old results"));
 
     execute(
         home.node.client(),
-        "ALTER RETENTION POLICY autogen ON d DURATION 14d",
+        "ALTER RETENTION POLICY autogen ON d DURATION 28d",
     );
 
     assert!(preview().contains("begun to expire"));

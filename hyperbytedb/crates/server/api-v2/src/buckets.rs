@@ -11,10 +11,10 @@ use auth::Identity;
 use plumbing::shell::shell_flag;
 use points::calendar::SECOND_NS;
 use services::organization::{new_bucket, split_bucket_name};
-use services::statements::rename_database;
+use services::statements::{check_shortening, rename_database};
 use storage::{
     Action, Bucket, BucketLabel, DatabasePin, NewBucket, OrganizationChange, OrganizationError,
-    PolicyChange, ResourceId, ResourceType, Schema, SchemaChange,
+    PolicyChange, PolicyName, ResourceId, ResourceType, Schema, SchemaChange,
 };
 
 use crate::organization::check_organization_parameters;
@@ -313,7 +313,7 @@ pub(crate) fn update(
         if let Some(change) = removing_change(&bucket, &body)? {
             require_right_to_remove(change, &request.identity, &bucket, schema)?;
         }
-        plan_update(&bucket, &body, schema, now_ns)
+        plan_update(&bucket, &body, &request.identity, schema, now_ns)
     })?;
     let changes = node.changes.pinned(std::slice::from_ref(&plan.pin));
     for change in &plan.changes {
@@ -351,6 +351,7 @@ fn new_name<'a>(bucket: &Bucket<'_>, body: &'a BucketBody) -> Option<&'a str> {
 fn plan_update(
     bucket: &Bucket<'_>,
     body: &BucketBody,
+    identity: &Identity,
     schema: &Schema,
     now_ns: i64,
 ) -> Result<UpdatePlan, ApiError> {
@@ -367,6 +368,8 @@ fn plan_update(
         }
         let mut altered = bucket.database.clone();
         altered.alter_policy(policy, &options, now_ns)?;
+        let name = PolicyName { database, policy };
+        check_shortening(name, options.duration_ns, identity, schema)?;
         changes.push(SchemaChange::AlterPolicy {
             database: database.clone(),
             name: policy.clone(),

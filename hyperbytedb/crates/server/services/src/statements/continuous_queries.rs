@@ -3,10 +3,8 @@
 use auth::{Identity, may_see_query};
 use change_log::Actor;
 use influxql::ast::{CreateContinuousQuery, Measurement, SelectStatement, Statement};
-use influxql::{
-    Period, format_duration, parse_query, parse_statement, quote_ident, validate_continuous_select,
-};
-use points::calendar::{DAY_NS, HOUR_NS};
+use influxql::{format_duration, parse_query, parse_statement, validate_continuous_select};
+use points::calendar::HOUR_NS;
 use query::context::QueryContext;
 use query::error::{ConflictKind, QueryError};
 use query::output::SeriesChunk;
@@ -15,13 +13,13 @@ use query::plan::plan_within;
 use query::schema::SchemaView;
 use replication::SchemaChanger;
 use storage::{
-    BackfillStep, ContinuousQuery, Database, Engine, MAX_KEPT_FOR_RUNS_NS, Schema, SchemaChange,
-    TimeSpan, Version,
+    BackfillStep, ContinuousQuery, Database, Engine, Schema, SchemaChange, TimeSpan, Version,
 };
 
 use super::backfills;
 use super::names::{check_policies, check_target, qualify_names, visit_measurements};
 use super::schema::SchemaContext;
+use super::shortfall::retention_shortfall;
 
 /// The maximum number of continuous queries across all databases. It equals the number of queries whose last run the
 /// nodes of a cluster can report to each other.
@@ -168,38 +166,6 @@ fn check_interval_length(
         Some(message) if !is_exempt => Err(QueryError::Invalid(message)),
         _ => Ok(()),
     }
-}
-
-/// Says which duration a source's policy needs, if the first points of an interval are gone before it ends. `select`
-/// must be fully qualified.
-#[must_use]
-pub fn retention_shortfall(select: &SelectStatement, now: i64, schema: &Schema) -> Option<String> {
-    let interval = select.interval_at(now)?.period();
-    let longest_ns = match interval {
-        Period::Fixed(length_ns) => length_ns,
-        Period::Months(months) => {
-            let days = i64::from(months / 12) * 366 + i64::from(months % 12) * 31;
-            days.saturating_mul(DAY_NS)
-        }
-    };
-
-    sources(select).iter().find_map(|source| {
-        let database = schema.databases.get(source.database.as_deref()?)?;
-        let policy = database.policy(source.retention_policy.as_deref()).ok()?;
-        let kept_ns = policy.duration_ns.saturating_add(MAX_KEPT_FOR_RUNS_NS);
-        (policy.duration_ns != 0 && kept_ns < longest_ns).then(|| {
-            format!(
-                "the retention policy {:?} keeps points for only {}, so a result for {interval} would lack the first \
-                 of them; store shorter intervals and combine them when you query, or keep more points with ALTER \
-                 RETENTION POLICY {} ON {} DURATION {}",
-                policy.name,
-                format_duration(policy.duration_ns),
-                quote_ident(&policy.name),
-                quote_ident(&database.name),
-                format_duration(longest_ns)
-            )
-        })
-    })
 }
 
 /// Makes the refusals that depend on which names are fields, so that they are not first seen as errors of the runs.

@@ -2,17 +2,18 @@
 
 use auth::Identity;
 use change_log::Actor;
-use influxql::ast::{CreateDatabase, PolicyOptions, Statement};
+use influxql::ast::{AlterRetentionPolicy, CreateDatabase, PolicyOptions, Statement};
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::schema::SchemaView;
 use replication::SchemaChanger;
-use storage::{Engine, PolicyChange, SchemaChange};
+use storage::{Engine, PolicyChange, PolicyName, SchemaChange};
 
 use super::delete::check_measurement_drop;
 use super::measurements::check_writable_type;
 use super::names::{check_name, check_not_old_database};
+use super::shortfall::check_shortening;
 use super::{backfills, continuous_queries, measurements, renames, shards, subscriptions, users};
 
 /// The context of schema statements.
@@ -153,16 +154,7 @@ fn apply_schema_change(
                 actor,
             )?;
         }
-        Statement::AlterRetentionPolicy(alter) => {
-            changes.apply(
-                &SchemaChange::AlterPolicy {
-                    database: alter.database.clone(),
-                    name: alter.name.clone(),
-                    policy: policy_change(&alter.options, alter.default),
-                },
-                actor,
-            )?;
-        }
+        Statement::AlterRetentionPolicy(alter) => alter_policy(alter, changes, actor)?,
         Statement::DropRetentionPolicy { name, database } => {
             changes.apply(
                 &SchemaChange::DropPolicy {
@@ -202,6 +194,27 @@ fn create_database(
         check_name(name)?;
     }
     Ok(changes.create_database(create.name.clone(), policy, actor)?)
+}
+
+fn alter_policy(
+    alter: &AlterRetentionPolicy,
+    changes: &SchemaChanger,
+    actor: &Actor,
+) -> Result<(), QueryError> {
+    let name = PolicyName {
+        database: &alter.database,
+        policy: &alter.name,
+    };
+    changes.resolve(|schema| {
+        check_shortening(name, alter.options.duration, actor.identity(), schema)
+    })?;
+
+    let change = SchemaChange::AlterPolicy {
+        database: alter.database.clone(),
+        name: alter.name.clone(),
+        policy: policy_change(&alter.options, alter.default),
+    };
+    Ok(changes.apply(&change, actor)?)
 }
 
 /// Returns true for a `CREATE DATABASE` of a database that this node already has.
