@@ -1,5 +1,8 @@
 //! `SELECT … INTO` where one field name has several types, or the copy fails.
 
+mod overwrites;
+mod whole_buckets;
+
 use std::collections::BTreeSet;
 
 use process_tests::random::SeededRng;

@@ -1,8 +1,15 @@
 """Statements that change data, each followed by queries that show the result."""
 
 from ..case import INTO_DATABASE, MAIN_DATABASE, Select, Write
+from ..clauses import INTERVALS
 from ..dataset import START, Measurement, Point
 from ..literals import HOUR, rfc3339, string
+
+
+def whole_buckets(gen, window, length):
+    """With other bounds, InfluxDB stores the results of parts of time buckets, and a node those of the whole ones."""
+    start, end = window
+    return [f"time >= {gen.time_literal(start - start % length)}", f"time < {gen.time_literal(end + -end % length)}"]
 
 
 def into(gen):
@@ -18,8 +25,9 @@ def into(gen):
         select = Select(["*"], source, gen.time_range(window))
     else:
         call = gen.number_call(table, ["mean", "max", "sum", "count", "last"])
-        select = Select([call], source, gen.time_range(window))
-        select.group = [f"time({gen.interval(window, 50)})", *gen.choice([[], ["*"]])]
+        interval = gen.interval(window, 50)
+        select = Select([call], source, whole_buckets(gen, window, INTERVALS[interval]))
+        select.group = [f"time({interval})", *gen.choice([[], ["*"]])]
         select.fill = gen.choice([None, "none", "0", "previous"])
     select.into = gen.choice(
         [target, f"{INTO_DATABASE}..{target}", f'"{INTO_DATABASE}"."autogen".{target}', f'"{target}"']

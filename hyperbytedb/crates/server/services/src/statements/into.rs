@@ -1,18 +1,23 @@
 //! `SELECT … INTO`: writes the rows of a result as points.
 
 mod namesakes;
+mod overwrites;
 mod pending;
 mod rows;
 pub(super) mod selection;
 mod type_advice;
+mod whole_buckets;
 
-use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, LazyLock};
 
 use arrow_array::Int64Array;
 use arrow_buffer::ScalarBuffer;
 use auth::{Identity, Permit};
+use daemon::throttle::CauseThrottle;
 use influxql::ast::{Measurement, SelectStatement};
+use parking_lot::Mutex;
+use points::calendar::rfc3339;
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::execute::{SelectIntoPart, execute_into};
@@ -22,10 +27,12 @@ use query::slices::{SliceLimit, Sliceable};
 use subscriber::ScheduledResult;
 use tokio::runtime::Handle;
 
+use self::overwrites::{Overwrite, OverwriteSearch};
 use self::pending::PendingPoints;
 use self::rows::ResultPoints;
 use self::selection::Selection;
 use self::type_advice::advice_on_types;
+use self::whole_buckets::WholeBuckets;
 use super::service::QueryService;
 use crate::write::{WriteDestination, WriteError};
 
@@ -43,22 +50,50 @@ const CONVERTED_SLICE: SliceLimit = SliceLimit {
     ..SliceLimit::bytes(1 << 20)
 };
 
-/// Executes a `SELECT … INTO` and returns the number of points written. Columns become fields of the same type. The
+/// The targets of the continuous queries whose rows were logged as overwriting each other.
+static LOGGED_OVERWRITES: LazyLock<Mutex<CauseThrottle<String>>> = LazyLock::new(Mutex::default);
+
+/// What a client's `SELECT … INTO` has done.
+pub struct Stored {
+    pub points: usize,
+    /// Says which results were left out.
+    pub warning: Option<String>,
+}
+
+/// Executes a client's `SELECT … INTO`, whose names must be fully qualified. Columns become fields of the same type. The
 /// tags of the result, and those named in `top()` and `bottom()`, become tags. Nulls are not written.
 ///
 /// # Errors
-/// When the select fails or the target cannot be written; points written before the error stay. When some points are
-/// refused, the others are still written.
+/// When the select fails, its rows overwrite each other, or the target cannot be written; points written before the error
+/// stay. When some points are refused, the others are still written.
 pub fn store(
     service: &QueryService,
     select: &SelectStatement,
     permit: &Permit,
     context: &QueryContext,
-) -> Result<usize, QueryError> {
+) -> Result<Stored, QueryError> {
     let runtime = Handle::current();
     let mut writer = IntoWriter::new(service, &runtime, Some(permit));
+    let whole = service
+        .engine
+        .with_schema(|schema| WholeBuckets::new(select, context.now_ns, schema));
+    let select = whole.as_ref().map_or(select, |whole| &whole.select);
+    writer.intact_from_ns = whole
+        .as_ref()
+        .map_or(i64::MIN, |whole| whole.intact_from_ns);
     writer.add(select, context, &Arc::default())?;
-    writer.finish()
+
+    let warning = writer.has_left_out_rows.then(|| {
+        format!(
+            "left out the results before {}, because their points have begun to expire; to store what remains of a time \
+             bucket, even in place of its complete result, select exactly that time bucket",
+            rfc3339(writer.intact_from_ns)
+        )
+    });
+    Ok(Stored {
+        points: writer.finish()?,
+        warning,
+    })
 }
 
 /// Writes the results of statements with the same target in batches.
@@ -75,6 +110,9 @@ pub struct IntoWriter<'a> {
     rejection: Option<WriteError>,
     /// What the owner can do about rejected results.
     advice: Option<String>,
+    /// Earlier rows are not written.
+    intact_from_ns: i64,
+    has_left_out_rows: bool,
     /// If set, it receives the series and times of all points.
     pub selection: Option<Selection>,
 }
@@ -91,6 +129,8 @@ impl<'a> IntoWriter<'a> {
             written: 0,
             rejection: None,
             advice: None,
+            intact_from_ns: i64::MIN,
+            has_left_out_rows: false,
             selection: None,
         }
     }
@@ -137,13 +177,14 @@ impl<'a> IntoWriter<'a> {
             || service.schema.clone(),
             |permit| service.schema_for(permit),
         );
+        let mut overwrites = OverwriteSearch::new(select);
         execute_into(
             select,
             target_group_ns,
             schema.as_ref(),
             service.reader.as_ref(),
             context,
-            &mut |part| self.add_part(part, target, context, row_counter),
+            &mut |part| self.add_part(part, target, &mut overwrites, context, row_counter),
         )
     }
 
@@ -151,6 +192,7 @@ impl<'a> IntoWriter<'a> {
         &mut self,
         part: SelectIntoPart<'_>,
         target: &Measurement,
+        overwrites: &mut OverwriteSearch,
         context: &QueryContext,
         row_counter: &Arc<AtomicU64>,
     ) -> Result<(), QueryError> {
@@ -166,7 +208,14 @@ impl<'a> IntoWriter<'a> {
             }
 
             for slice in chunk?.into_slices(CONVERTED_SLICE) {
-                let points = ResultPoints::new(target, &slice, &output.written_tags);
+                let points =
+                    ResultPoints::new(target, &slice, &output.written_tags, self.intact_from_ns);
+                self.has_left_out_rows |=
+                    (slice.times.iter().flatten()).any(|time_ns| *time_ns < self.intact_from_ns);
+                if let Some(overwrite) = overwrites.find(&slice.key, &points) {
+                    self.report(&overwrite, target)?;
+                }
+
                 if let Some(selection) = &mut self.selection {
                     selection.add(&points, &output.written_tags);
                 }
@@ -175,6 +224,21 @@ impl<'a> IntoWriter<'a> {
                     self.write()?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// A continuous query goes on, because nobody is there to correct it, and its other results would be lost.
+    fn report(&self, overwrite: &Overwrite, target: &Measurement) -> Result<(), QueryError> {
+        if self.permit.is_some() {
+            return Err(QueryError::Invalid(match self.written {
+                0 => format!("{overwrite}; no point was written"),
+                count => format!("{overwrite}; {count} points are written already, and stay"),
+            }));
+        }
+
+        if LOGGED_OVERWRITES.lock().is_due(target.to_string()) {
+            tracing::warn!(into = %target, warning = %overwrite, "continuous query loses results");
         }
         Ok(())
     }

@@ -391,7 +391,7 @@ impl<'a> RequestExecution<'a> {
         let qualified = self.qualify_statement(statement, context)?;
         let statement = qualified.as_ref();
 
-        let messages = &self.messages(statement);
+        let mut warnings = self.warnings(statement);
         let identity = &self.permit.identity;
         let output = match statement_kind(statement).executor {
             StatementExecutor::Change => {
@@ -412,9 +412,10 @@ impl<'a> RequestExecution<'a> {
             }
             StatementExecutor::Query => match statement {
                 Statement::Select(select) if select.target.is_some() => {
-                    let written = into::store(service, select, &self.permit, context)?;
-                    self.earlier_writes.check_copy(written)?;
-                    into::written_count_output(written)
+                    let stored = into::store(service, select, &self.permit, context)?;
+                    self.earlier_writes.check_copy(stored.points)?;
+                    warnings.extend(stored.warning);
+                    into::written_count_output(stored.points)
                 }
                 _ => {
                     execute_statement(statement, schema.as_ref(), service.reader.as_ref(), context)?
@@ -426,7 +427,7 @@ impl<'a> RequestExecution<'a> {
             statement,
             Statement::Select(_) | Statement::ShowSeries(_) | Statement::ShowFieldKeys(_)
         );
-        self.encode_output(id, output, messages, !is_splittable, &context.scan_budget);
+        self.encode_output(id, output, warnings, !is_splittable, &context.scan_budget);
         Ok(())
     }
 
@@ -435,11 +436,18 @@ impl<'a> RequestExecution<'a> {
         &mut self,
         id: usize,
         output: StatementOutput<'_>,
-        messages: &[ResultMessage],
+        warnings: Vec<String>,
         single_chunk: bool,
         budget: &ScanBudget,
     ) {
-        self.begin_statement(id, output.timezone(), messages);
+        let messages: Vec<ResultMessage> = warnings
+            .into_iter()
+            .map(|text| ResultMessage {
+                level: "warning".to_string(),
+                text,
+            })
+            .collect();
+        self.begin_statement(id, output.timezone(), &messages);
         if single_chunk {
             self.encoder.disable_chunking();
         }
@@ -558,7 +566,7 @@ impl<'a> RequestExecution<'a> {
     }
 
     /// The warnings about a statement that is about to run.
-    fn messages(&self, statement: &Statement) -> Vec<ResultMessage> {
+    fn warnings(&self, statement: &Statement) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.earlier_writes.warning());
         // As in InfluxDB.
         if self.request.read_only && statement_kind(statement).effect == StatementEffect::Changes {
@@ -571,11 +579,6 @@ impl<'a> RequestExecution<'a> {
             self.permit.identity.is_admin(),
             &self.service.engine,
         ));
-
-        let messages = warnings.into_iter().map(|text| ResultMessage {
-            level: "warning".to_string(),
-            text,
-        });
-        messages.collect()
+        warnings
     }
 }

@@ -21,8 +21,13 @@ pub struct ResultPoints {
 }
 
 impl ResultPoints {
-    /// The rows of a chunk that have at least one value, as points of the target.
-    pub fn new(target: &Measurement, chunk: &SeriesChunk, written_tags: &[String]) -> Self {
+    /// The rows of a chunk that have at least one value and do not lie before `from_ns`, as points of the target.
+    pub fn new(
+        target: &Measurement,
+        chunk: &SeriesChunk,
+        written_tags: &[String],
+        from_ns: i64,
+    ) -> Self {
         let measurement = match &target.name {
             MeasurementName::Name(name) => name.clone(),
             // The parser does not accept a regular expression here.
@@ -32,6 +37,12 @@ impl ResultPoints {
         let (values, tags) = chunk.values.split_at(field_count);
         let values: Vec<Column> = values.iter().map(Column::without_fill_numbers).collect();
         let row_indices: Vec<usize> = (0..chunk.rows())
+            .filter(|row| {
+                chunk
+                    .times
+                    .as_ref()
+                    .is_none_or(|times| times[*row] >= from_ns)
+            })
             .filter(|row| values.iter().any(|column| is_storable(column, *row)))
             .collect();
 
