@@ -23,7 +23,7 @@ export const wasChangedSinceRun = ({ lastRunAt, updatedAt }: Task): boolean =>
 export const runError = ({ lastRunError }: Task): string | undefined =>
   lastRunError?.replace('send PATCH /api/v2/tasks/ID with the body {}', 'click “Take over…”')
 
-/** A warning says that the task will fail once it has something to send, or that an alert can never fire. */
+/** A warning says that the task will fail once it has something to send, loses rows, or is an alert that can never fire. */
 export const warningStatus = (warning: string): Status => ({
   text: 'needs attention',
   tone: 'doubtful',

@@ -3,6 +3,7 @@
 mod corpus;
 mod latest;
 mod limits;
+mod overwrites;
 mod pipelines;
 mod rights;
 mod sums;
@@ -211,7 +212,7 @@ fn users_of_a_stream_get_the_same_points_although_the_script_overwrites_them() {
     for (database, parameters) in [("pushed", ""), ("plain", "pushdown=false")] {
         node.client().run(&format!("CREATE DATABASE {database}"));
         let lines: String = (0..800).map(|time| format!("a v=1 {time}\n")).collect();
-        node.client().write(database, &format!("{lines}b v=2 0"));
+        node.client().write(database, &format!("{lines}b v=2 800"));
         let script = format!(
             r#"data = from(bucket: "{database}") |> range(start: 0)
             data |> map(fn: (r) => ({{r with _value: r._value * 10.0}})) |> to(bucket: "{database}") |> count() |> yield(name: "n")

@@ -300,6 +300,11 @@ pub trait Storage {
     /// Returns when the points are stored. A partial write is an error.
     fn write(&self, bucket: &BucketRef, points: &[Points]) -> Result<()>;
 
+    /// Reports that rows of `to` overwrite each other. Unless this fails, they are written, and the last one wins.
+    fn allow_overwrite(&self, cause: Error) -> Result<()> {
+        Err(cause)
+    }
+
     /// Sends a request, and returns the status of the response; 0 if there is none, but the script may go on.
     fn post(&self, _request: &Post<'_>) -> Result<u16> {
         Err(Error::script("this storage sends no requests"))

@@ -24,6 +24,8 @@ use crate::vector::{Cell, NO_ROW, Row, RowClasses, Type, Vector};
 
 /// The size from which points are handed to storage.
 const BATCH_BYTES: usize = 1 << 20;
+/// The column of the statuses and notifications of `monitor`. All of one run have its time, and the last is meant to win.
+const CHECK_ID: &str = "_check_id";
 
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
@@ -174,6 +176,33 @@ fn is_stored(values: &Vector, row: Row) -> bool {
 }
 
 impl PointColumns<'_> {
+    /// The name of a field to which two of these rows of one series give different values at one time.
+    fn overwritten_field(&self, rows: &[Row], times: &[i64]) -> Option<&str> {
+        let time = |row: &Row| times[*row as usize];
+        if rows.is_sorted_by(|a, b| time(a) < time(b)) {
+            return None;
+        }
+
+        let mut rows = rows.to_vec();
+        rows.sort_unstable_by_key(time);
+        let field = self.fields.iter().find(|field| {
+            rows.chunk_by(|a, b| time(a) == time(b)).any(|rows| {
+                let mut cells = rows
+                    .iter()
+                    .filter(|&&row| is_stored(&field.values, row))
+                    .map(|&row| field.values.cell(row as usize));
+                cells
+                    .next()
+                    .is_some_and(|first| cells.any(|cell| cell != first))
+            })
+        })?;
+
+        let name = self
+            .field_names
+            .and_then(|names| names.string(rows[0] as usize));
+        Some(name.unwrap_or(&field.name))
+    }
+
     /// The points of some rows of one series.
     fn points(&self, rows: &[Row], times: &[i64]) -> Result<Points> {
         let first = rows[0] as usize;
@@ -231,6 +260,8 @@ struct WriteBatch<'a> {
     points: Vec<Points>,
     /// Their estimated size.
     bytes: usize,
+    /// Set once the storage has let rows overwrite each other.
+    may_overwrite: bool,
 }
 
 impl WriteBatch<'_> {
@@ -267,6 +298,10 @@ impl WriteBatch<'_> {
                     .any(|field| is_stored(&field.values, row))
             });
 
+            if table.find(CHECK_ID).is_none() {
+                self.check_overwrites(parts, &rows, &times)?;
+            }
+
             self.bytes += 64 * series.len();
             let mut start = 0;
             for (index, &row) in rows.iter().enumerate() {
@@ -284,6 +319,26 @@ impl WriteBatch<'_> {
                     self.write()?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Compares only the rows of one table, because those of earlier tables are no longer in memory.
+    fn check_overwrites(
+        &mut self,
+        parts: &PointColumns<'_>,
+        rows: &[Row],
+        times: &[i64],
+    ) -> Result<()> {
+        if !self.may_overwrite
+            && let Some(field) = parts.overwritten_field(rows, times)
+        {
+            self.run.storage.allow_overwrite(Error::script(format!(
+                "two rows have different values for the field {field:?} of one series at one time, so one overwrites the \
+                 other; keep the tags that tell them apart, or combine the rows first, as with aggregateWindow; points \
+                 that are written already stay"
+            )))?;
+            self.may_overwrite = true;
         }
         Ok(())
     }
@@ -317,6 +372,7 @@ impl Operation for To {
             run,
             points: Vec::new(),
             bytes: 0,
+            may_overwrite: false,
         };
         let mut next = move || -> Result<Option<Table>> {
             let table = tables.next().transpose()?;

@@ -51,6 +51,9 @@ const WRAPPED: [&str; 7] = [
     "program-083",
 ];
 
+/// The case in which InfluxDB has kept the last of two values for one time. It must fail.
+const OVERWRITTEN: &str = "to-046";
+
 pub struct Case {
     pub id: String,
     pub script: String,
@@ -112,6 +115,11 @@ impl Case {
         if WRAPPED.contains(&&*self.id) {
             let is_refused = matches!(got, Err(error) if error.contains("does not fit") && error.contains("toFloat()"));
             return (!is_refused).then(|| format!("{}: the overflow is not refused", self.id));
+        }
+
+        if self.id == OVERWRITTEN {
+            let is_refused = matches!(got, Err(error) if error.contains("overwrites the other"));
+            return (!is_refused).then(|| format!("{}: the overwrite is not refused", self.id));
         }
 
         let is_listed = DIFFERENCES.iter().any(|(_, ids)| ids.contains(&&*self.id));

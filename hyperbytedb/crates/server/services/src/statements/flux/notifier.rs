@@ -75,7 +75,7 @@ pub struct Deliveries {
     pub has_passing_failure: bool,
     /// True if one of those was for an origin that is not allowed.
     pub has_forbidden_origin: bool,
-    /// Why an endpoint cannot send.
+    /// Why an endpoint cannot send, or that rows of `to` overwrite each other.
     pub warning: Option<String>,
 }
 
@@ -168,13 +168,20 @@ impl Notifier {
             return;
         };
 
-        let mut state = self.state.lock();
         if self.kind == RunKind::Requested {
-            state.first_failure.get_or_insert(to_flux(error));
+            self.state
+                .lock()
+                .first_failure
+                .get_or_insert(to_flux(error));
         } else {
-            let warning = secrets.mask(error.into()).to_string();
-            state.deliveries.warning.get_or_insert(warning);
+            self.warn(error, secrets);
         }
+    }
+
+    /// Adds a warning to the report of the run, unless it has one.
+    pub(super) fn warn(&self, cause: impl Into<FluxError>, secrets: &RevealedSecrets) {
+        let warning = secrets.mask(cause.into()).to_string();
+        self.state.lock().deliveries.warning.get_or_insert(warning);
     }
 
     /// Counts a request that the script has failed to build.

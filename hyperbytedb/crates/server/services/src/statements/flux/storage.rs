@@ -340,6 +340,15 @@ impl Storage for NodeStorage<'_> {
         result.map_err(to_flux)
     }
 
+    /// A failure would lose the task's other results, and stop its repeats for late points.
+    fn allow_overwrite(&self, cause: flux::Error) -> flux::Result<()> {
+        let Some(task) = self.task else {
+            return Err(cause);
+        };
+        task.notifier.warn(cause, &self.secrets);
+        Ok(())
+    }
+
     fn post(&self, request: &Post<'_>) -> flux::Result<u16> {
         let Some(task) = self.task.filter(|task| !task.is_trial) else {
             return Err(to_flux(FluxError::OnlyInTasks));
