@@ -2,6 +2,7 @@
 
 mod delivery;
 mod notifications;
+mod requests;
 mod rights;
 
 use process_tests::client::url_encode;

@@ -286,7 +286,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         |---|---|---|\n\
         | `ID/runs` | `GET` | lists the requested runs that have not ended and the last 20 that have, newest \
         first. `afterTime` and `beforeTime` select by `scheduledFor` |\n\
-        | `ID/runs` | `POST` | requests a run for the time `scheduledFor`, by default the present |\n\
+        | `ID/runs` | `POST` | requests a run for the time `scheduledFor`, by default [usually that of the latest run that was due](tasks.md#run-a-task-now) |\n\
         | `ID/runs/RUN` | `GET` | returns a run |\n\
         | `ID/runs/RUN` | `DELETE` | cancels a requested run that is waiting. One that has begun goes on; `KILL \
         QUERY` stops it |\n\

@@ -1,9 +1,11 @@
 //! What the script of a Flux task must look like, and when the task runs. The API and the migration share these checks.
 //!
 //! - `option` reads and rewrites a script's `option task`.
+//! - `own_results` guesses whether a script reads what it writes.
 //! - `times` computes the times of a schedule.
 
 mod option;
+mod own_results;
 mod times;
 
 use flux::BucketRef;
@@ -12,6 +14,7 @@ use flux_syntax::Statement;
 use storage::{Organization, Task};
 
 pub use option::{OptionError, OptionPatch, TaskOption, format_offset};
+pub use own_results::seems_to_read_its_results;
 pub use times::{CatchUp, RunTimes, SECOND_NS};
 
 /// Scripts must be small, because a task's record is written again after every run.

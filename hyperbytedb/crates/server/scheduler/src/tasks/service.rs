@@ -21,7 +21,10 @@ use storage::{
     Action, Engine, FinishedRun, RequestedRun, ResourceType, SchemaChange, Task, TaskChange,
     TaskDefinition, TaskOwner, TaskSchedule,
 };
-use task_script::{OptionPatch, SECOND_NS, ScriptBuckets, ScriptError, TaskFeatures};
+use task_script::{
+    OptionPatch, SECOND_NS, ScriptBuckets, ScriptError, TaskFeatures, run_times,
+    seems_to_read_its_results,
+};
 
 /// The error of a run that a client has canceled.
 pub const CANCELED: &str = "the run was canceled";
@@ -200,11 +203,8 @@ impl TaskService {
         Ok(self.apply(id, TaskChange::Drop, actor)?)
     }
 
-    /// Requests a run in which `now()` is `scheduled_for_ns`, by default the present. It has the rights that `actor`
-    /// shares with the task's owner.
-    ///
-    /// For an alert, the default is the present minus the offset. A later state would cancel the runs that still wait
-    /// for their offset.
+    /// Requests a run in which `now()` is `scheduled_for_ns`, by default the time of the latest run that was due. It has
+    /// the rights that `actor` shares with the task's owner.
     ///
     /// # Errors
     /// When the task or the scheduler is off, `actor` lacks a right, or too many runs are waiting.
@@ -223,15 +223,13 @@ impl TaskService {
 
         let identity = actor.identity();
         let features = TaskFeatures::find(&task.definition.flux);
-        let delay_ns = if features.alerts {
-            task.definition.offset_ns.max(0)
-        } else {
-            0
+        let scheduled_for_ns = match scheduled_for_ns {
+            Some(time_ns) => time_ns,
+            None => self.default_run_ns(task, features)?,
         };
-        let default_ns = self.current_second_ns().saturating_sub(delay_ns);
         let run = RequestedRun {
             id: generate_id().0,
-            scheduled_for_ns: scheduled_for_ns.unwrap_or(default_ns),
+            scheduled_for_ns,
             requested_ns: self.engine.now_ns(),
             requester: Some(identity.task_owner().ok_or(TaskError::NoOwner)?),
         };
@@ -244,6 +242,33 @@ impl TaskService {
         }
         self.apply(task.id, TaskChange::RequestRun(run.clone()), actor)?;
         Ok(run)
+    }
+
+    /// The `now()` of a run that is requested without a time. At the present, a range such as `-task.every` would begin
+    /// within a window, and replace its result with that of a part. So the latest run that was due is made again.
+    ///
+    /// That would repeat old news if the task checks or sends, and count points twice if it reads its own results. Such
+    /// tasks get the present, and so does one that has not been due, whose owner wants to try it.
+    fn default_run_ns(&self, task: &Task, features: TaskFeatures) -> Result<i64, ScriptError> {
+        let definition = &task.definition;
+        let present_ns = self.current_second_ns();
+        if features.alerts {
+            // A later state would cancel the runs that still wait for their offset.
+            return Ok(present_ns.saturating_sub(definition.offset_ns.max(0)));
+        }
+        if features.checks || features.sends {
+            return Ok(present_ns);
+        }
+
+        let buckets = ScriptBuckets::find(&definition.flux, present_ns)?;
+        if seems_to_read_its_results(&definition.flux, &buckets) {
+            return Ok(present_ns);
+        }
+
+        let latest_due_ns = run_times(task)?
+            .and_then(|times| times.latest(present_ns.saturating_sub(definition.offset_ns)))
+            .filter(|time_ns| *time_ns > task.created_ns);
+        Ok(latest_due_ns.unwrap_or(present_ns))
     }
 
     /// Ends a requested run that is waiting. If it has already begun, it goes on, and its outcome replaces this one.
