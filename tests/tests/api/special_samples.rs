@@ -121,7 +121,9 @@ fn responses_of_other_languages(client: &Client) -> Vec<String> {
         "SELECT mean(*) FROM up WHERE time >= 0 AND time < 9ms GROUP BY time(1ms) fill(previous)",
         "SELECT count(value) FROM up WHERE time = 7ms GROUP BY time(1ms), * fill(0)",
         "SELECT increase(*) FROM up WHERE time >= 0 AND time < 9ms GROUP BY time(3ms)",
-        "SELECT * INTO other..copy FROM up GROUP BY *",
+        "SELECT * INTO other..plain FROM up",
+        "SELECT * INTO other..first FROM up GROUP BY * LIMIT 1",
+        "SELECT * FROM other.././",
         "SHOW FIELD KEYS",
         "SHOW FIELD KEY CARDINALITY",
     ];
@@ -165,6 +167,33 @@ fn special_samples_change_no_result_of_influxql_or_flux() {
 
     client.flush();
     assert_eq!(responses_of_other_languages(client), expected);
+}
+
+#[test]
+fn copy_of_whole_points_has_their_special_samples() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    let client = node.client();
+    send(client, |_| true);
+    let samples = |source: &str| {
+        client.rows(
+            "db",
+            &format!("SELECT __name__, value, __special__ FROM {source}"),
+        )
+    };
+
+    for source in ["db..up", "db.././", "(SELECT * FROM db..up GROUP BY *)"] {
+        client.run("DROP DATABASE copy; CREATE DATABASE copy");
+        client.run(&format!(
+            "SELECT * INTO copy..:MEASUREMENT FROM {source} GROUP BY *"
+        ));
+
+        assert_eq!(samples("copy..up"), samples("up"), "{source}");
+        assert_eq!(
+            client.rows("copy", "SELECT * FROM up"),
+            client.rows("db", "SELECT * FROM up")
+        );
+    }
 }
 
 #[test]

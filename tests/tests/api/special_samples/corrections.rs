@@ -42,6 +42,32 @@ fn correction_that_renames_a_tag_moves_the_special_samples_too() {
 }
 
 #[test]
+fn rename_with_a_condition_on_value_takes_each_marker_along_with_the_sample_before_it() {
+    const MONTH_NS: i64 = 30 * 86_400_000_000_000;
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    let others = format!("up,pod=z value=2 5\nup,pod=z __special__=0i {MONTH_NS}");
+    node.client().write("db", &format!("{SERIES}\n{others}"));
+    let before = samples(&node, "up");
+
+    let statement = "UPDATE up SET pod = 'b' WHERE value > 1";
+    tools::run(&mut correct(&sandbox, &node, statement));
+
+    let expected = json!([
+        [1, "a", 1, null],
+        [2, "a", null, 1],
+        [3, "b", 2, null],
+        [4, "b", null, 0],
+        [5, "b", 2, null],
+        [MONTH_NS, "b", null, 0]
+    ]);
+    assert_eq!(samples(&node, "up"), expected);
+
+    tools::run(&mut sandbox.command(&["correct", "--undo", "undo", "--url", node.url()]));
+    assert_eq!(samples(&node, "up"), before);
+}
+
+#[test]
 fn correction_that_computes_with_value_moves_the_markers_and_its_undo_returns_them() {
     let sandbox = Sandbox::new();
     let node = start(&sandbox);

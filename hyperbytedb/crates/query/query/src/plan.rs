@@ -119,6 +119,7 @@ pub fn plan_within(
         context,
         time: period,
         needs_all_fields: copies_several_tables(select),
+        copies_markers: select.target.is_some() && fields::selects_whole_points(select),
         budget: PlanBudget::new(context),
     };
     let range = planner.split_time_range(select)?.1;
@@ -139,6 +140,8 @@ struct Planner<'a> {
     /// The time range of the outermost statement. Wildcards expand to the columns that exist in it.
     time: TimeSpan,
     needs_all_fields: bool,
+    /// Whether wildcards include the field of Prometheus's stale markers, so that a series also ends in its copy.
+    copies_markers: bool,
     budget: PlanBudget<'a>,
 }
 
@@ -190,6 +193,7 @@ impl Planner<'_> {
         let field_names = fields::referenced_names(&statement, condition.as_ref());
         let selection = match &field_names {
             Some(names) if !self.needs_all_fields => FieldSelection::Named(names),
+            _ if self.copies_markers => FieldSelection::All,
             _ if fields::names_special_field(&statement, condition.as_ref()) => FieldSelection::All,
             _ => FieldSelection::Listed,
         };

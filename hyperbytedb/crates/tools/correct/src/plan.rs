@@ -10,6 +10,8 @@ mod summary;
 mod tombstones;
 
 use client::progress::PointProgress;
+use foldhash::HashMap;
+use points::special::VALUE_FIELD;
 
 use self::edit::PointEdit;
 use self::group_types::GroupTypes;
@@ -85,15 +87,25 @@ fn read_table<'a>(
         filter: table.tag_filter(),
     };
 
+    let carries_markers = table.carries_markers();
+    // The points of a series may come in several calls.
+    let mut last_values = HashMap::default();
+
     node.read_points(&selection, &mut |series, points| {
         progress.add(points.len() as u64);
 
         let mut rule = SeriesRule::new(table, series.clone());
+        let mut last_value = last_values.remove(series);
         for point in points {
-            let verdict = rule.apply(&point).map_err(|cause| CorrectError::Point {
-                point: point_name(policy, series, point.time),
-                cause,
-            })?;
+            let verdict =
+                rule.apply(&point, last_value.as_ref())
+                    .map_err(|cause| CorrectError::Point {
+                        point: point_name(policy, series, point.time),
+                        cause,
+                    })?;
+            if carries_markers && let Some(value) = point.fields.get(VALUE_FIELD) {
+                last_value = Some(value.clone());
+            }
 
             match (verdict, &mut moves) {
                 (Verdict::NotSelected, _) => {}
@@ -108,6 +120,7 @@ fn read_table<'a>(
                 }
             }
         }
+        last_values.extend(last_value.map(|value| (series.clone(), value)));
         Ok(())
     })
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use influxql::ast::{DataType, Expr, Field, SelectStatement, WildcardKind};
+use influxql::ast::{DataType, Expr, Field, Fill, SelectStatement, Source, WildcardKind};
 use influxql::ensure_stack;
 use points::special::SPECIAL_FIELD;
 
@@ -58,6 +58,27 @@ pub(super) fn names_special_field(select: &SelectStatement, condition: Option<&E
         .map(|field| &field.expr)
         .chain(condition)
         .any(|expr| expr.any(is_special))
+}
+
+/// Returns true if a statement and its subqueries pass on whole points with their series. A copy of that kind takes the
+/// field that wildcards otherwise leave out. In any other, its rows would get tags as fields, be filled, or use up a limit.
+pub(super) fn selects_whole_points(select: &SelectStatement) -> bool {
+    let is_all_fields = |field: &Field| {
+        matches!(
+            field.expr,
+            Expr::Wildcard(WildcardKind::Any | WildcardKind::Field)
+        )
+    };
+    let passes_on = |source: &Source| match source {
+        Source::Measurement(_) => true,
+        Source::Subquery(inner) => selects_whole_points(inner),
+    };
+
+    select.fields.iter().all(is_all_fields)
+        && select.dimensions.iter().any(is_wildcard)
+        && matches!(select.fill, Fill::Null | Fill::None)
+        && [select.limit, select.offset, select.slimit, select.soffset] == [0; 4]
+        && select.sources.iter().all(passes_on)
 }
 
 /// Replaces wildcards and patterns by columns.

@@ -303,7 +303,7 @@ impl<'a> Moves<'a> {
             self.advance(heads, view, member, list)?;
 
             let edit = match (view, &mut self.members[member].selected) {
-                (View::Selected, Some((rule, _))) => match rule.apply(&point) {
+                (View::Selected, Some((rule, _))) => match rule.correct(&point) {
                     Ok(Verdict::Corrected(mut corrected)) => {
                         types.adopt(rule, &point, &mut corrected)?;
                         PointEdit::for_selected(rule, point, corrected)
@@ -356,7 +356,13 @@ impl<'a> Moves<'a> {
             position: 0,
             fields: target.before.clone(),
         };
-        match rule.apply(&point)? {
+        // The sample before a marker is not at hand, so the marker is assumed to follow it.
+        let verdict = if rule.table.may_carry(&point) {
+            rule.correct(&point)?
+        } else {
+            rule.apply(&point, None)?
+        };
+        match verdict {
             Verdict::Corrected(corrected) if corrected.time != point.time => {
                 Err(PointError::MovingTarget)
             }

@@ -1,11 +1,13 @@
 //! Applies a statement to the points of one table.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use correction_protocol::Series;
+use correction_protocol::{Content, Series};
 use influxql::{CorrectionStatement, quote_ident};
 use points::line_protocol::{FieldValue, write_line};
+use points::special::{SPECIAL_FIELD, VALUE_FIELD};
 use points::{DecodeOptions, FieldType, TagSet, TimeSpan, decode};
 
 use super::assignment::{Assignment, OnConflict, bind_assignments, convert, convert_content};
@@ -110,6 +112,26 @@ impl TableRule {
     /// Returns true if a value may get another series, time or field.
     pub fn moves_values(&self) -> bool {
         self.moves_points() || self.assignments.iter().any(|assignment| assignment.is_move)
+    }
+
+    /// Returns true if Prometheus' markers must follow the sample before them. They have no `value` of their own for the
+    /// condition to test, and a series that moved without them would not end.
+    pub fn carries_markers(&self) -> bool {
+        let mut keys = Vec::new();
+        self.condition.add_keys(&mut keys);
+        self.moves_points()
+            && keys.contains(&Key::Field(VALUE_FIELD.into()))
+            && self
+                .schema
+                .field(&self.measurement, SPECIAL_FIELD)
+                .is_some()
+    }
+
+    /// Returns true if the point is a marker that the sample before it may take along.
+    pub fn may_carry(&self, point: &Point) -> bool {
+        point.fields.contains_key(SPECIAL_FIELD)
+            && self.span.contains(point.time)
+            && self.carries_markers()
     }
 
     /// The time that a selected point gets.
@@ -267,13 +289,37 @@ impl<'a> SeriesRule<'a> {
         }
     }
 
+    /// If the point is a marker, the condition sees `last_value` as its `value`.
+    ///
     /// # Errors
     /// When the point has no valid result.
-    pub fn apply(&mut self, point: &Point) -> Result<Verdict, PointError> {
-        let table = self.table;
-        if !table.condition.is_true(&self.series.tags, point)? {
+    pub fn apply(
+        &mut self,
+        point: &Point,
+        last_value: Option<&Content>,
+    ) -> Result<Verdict, PointError> {
+        let mut tested = Cow::Borrowed(point);
+        if let Some(value) = last_value
+            && point.fields.contains_key(SPECIAL_FIELD)
+        {
+            let fields = &mut tested.to_mut().fields;
+            fields
+                .entry(VALUE_FIELD.into())
+                .or_insert_with(|| value.clone());
+        }
+
+        if !self.table.condition.is_true(&self.series.tags, &tested)? {
             return Ok(Verdict::NotSelected);
         }
+        self.correct(point)
+    }
+
+    /// As [`SeriesRule::apply`], for a point that is known to be selected.
+    ///
+    /// # Errors
+    /// When the point has no valid result.
+    pub fn correct(&mut self, point: &Point) -> Result<Verdict, PointError> {
+        let table = self.table;
         if table.is_delete {
             return Ok(Verdict::Corrected(Corrected {
                 series: self.series.clone(),
