@@ -4,6 +4,7 @@ import { forward } from '../../../forward.mjs'
 import { go, withPage } from '../browser.mjs'
 import { DATABASE } from '../node.mjs'
 import { signIn } from '../session.mjs'
+import { isSettled } from '../waiting.mjs'
 
 /** The page itself sets the cookie, as if the user had just logged in. */
 function createGate(node) {
@@ -24,6 +25,10 @@ export async function old_browser_signs_in_behind_a_proxys_login_and_is_told_whe
     if (node.user) await signIn(page, node)
     await page.getByRole('link', { name: DATABASE, exact: true }).waitFor()
 
+    // Chromium logs an error if a request meets its redirect just as it is aborted, and leaving a page aborts its requests.
+    // So the login expires on a page that has none.
+    await go(page, 'licences')
+    await isSettled(page)
     await page.context().clearCookies()
     await go(page, 'users')
     await page.getByText('probably to its login').first().waitFor()
