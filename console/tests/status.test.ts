@@ -89,6 +89,21 @@ test('a continuous query that does not run is not shown as scheduled', () => {
   for (const status of [stateStatus, lastRunStatus, nextRunStatus]) equal(status(undefined, NOW).text, 'unknown')
 })
 
+test('a continuous query names its first outdated ranges, also while it fails', () => {
+  const range = { from: '2025-01-01T00:00Z', to: '2025-02-01T00:00Z', measurement: 'gas', message: 'Do this.' }
+  const outdated = [range, range, range, range, range]
+
+  const { text, tone, details } = stateStatus({ ...SCHEDULED, outdated }, NOW)
+  const failing = stateStatus({ ...SCHEDULED, outdated, last_error: 'broken' }, NOW)
+
+  equal(`${text}, ${tone}`, 'outdated results, doubtful')
+  const notes = (details ?? []).filter(Boolean).join('\n')
+  equal(notes.match(/^The results for gas from .* may be outdated\. Do this\.$/gm)?.length, 3)
+  equal(notes.endsWith('2 later ranges.'), true)
+  equal(failing.details?.filter(Boolean).join('\n'), `broken\n${notes}`)
+  equal(stateStatus({ ...SCHEDULED, outdated: [] }, NOW).text, 'scheduled')
+})
+
 test('the target database of a continuous query is found whatever its name', () => {
   for (const name of ['plain', 'INTO', 'a.b', 'a "b" \\ c', "it's", 'line\nbreak']) {
     const quoted = identifier(name)

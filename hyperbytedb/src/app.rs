@@ -516,6 +516,7 @@ fn start_scheduler(
         notices: scheduler::NoticeQuota::default(),
         late_points: Arc::default(),
         write_inboxes: Arc::default(),
+        ledger_lock: Arc::default(),
     };
     scheduler::start(context, &components.continuous_queries, workers);
     senders

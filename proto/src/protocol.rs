@@ -6,9 +6,9 @@
 use crate::v1::{Protocol, StateResponse};
 
 /// The lowest and the highest number that this build knows.
-pub const PROTOCOL_VERSIONS: Protocol = Protocol { min: 5, max: 6 };
-/// The first number whose nodes know the change `secure`. It goes when the lowest number reaches it.
-pub const SECURE_PROTOCOL: u32 = 6;
+pub const PROTOCOL_VERSIONS: Protocol = Protocol { min: 6, max: 7 };
+/// The first number whose nodes know the change `roll_up`. It goes when the lowest number reaches it.
+pub const ROLL_UP_PROTOCOL: u32 = 7;
 
 const _: () = assert!(PROTOCOL_VERSIONS.max - PROTOCOL_VERSIONS.min <= 1);
 

@@ -9,9 +9,9 @@ use std::sync::atomic::Ordering;
 use common::TestCluster;
 use process_tests::wait;
 use proto::ErrorCode;
-use proto::protocol::{PROTOCOL_VERSIONS, SECURE_PROTOCOL};
+use proto::protocol::{PROTOCOL_VERSIONS, ROLL_UP_PROTOCOL};
 use proto::v1::change::Kind;
-use proto::v1::{Introduction, Protocol, Secure};
+use proto::v1::{Introduction, Protocol};
 use replicator::heartbeat::admission::check_peer;
 use replicator::heartbeat::introduction::local_introduction;
 use replicator::schema::propose::propose_internal;
@@ -96,15 +96,15 @@ async fn member_of_the_previous_protocol_holds_back_the_change_that_it_does_not_
             peers.len() == 2 && peers.iter().all(has_version)
         });
     };
-    let secure = || Kind::Secure(Secure {});
+    let roll_up = || Kind::RollUp("{}".into());
 
-    report(SECURE_PROTOCOL - 1).await;
-    let refusal = propose_internal(proposer, secure()).await.unwrap_err();
+    report(ROLL_UP_PROTOCOL - 1).await;
+    let refusal = propose_internal(proposer, roll_up()).await.unwrap_err();
     assert_eq!(refusal.code, ErrorCode::Protocol);
     assert!(refusal.message.contains(address), "{refusal}");
     let known = Kind::Organization("{}".into());
     propose_internal(proposer, known).await.unwrap();
 
-    report(SECURE_PROTOCOL).await;
-    propose_internal(proposer, secure()).await.unwrap();
+    report(ROLL_UP_PROTOCOL).await;
+    propose_internal(proposer, roll_up()).await.unwrap();
 }

@@ -2,26 +2,42 @@
 import { count, counted, distance, duration, moment } from '../format'
 import { isSignificant, tokens, unquote } from '../influxql/tokens'
 import { type Status, UNKNOWN } from '../status'
-import type { Backfill, ContinuousQuery, Runs } from './continuous'
+import type { Backfill, ContinuousQuery, Outdated, Runs } from './continuous'
 
 /** A run starts up to `continuous_queries.run_interval` after it is due, and may then wait for other queries. */
 export const OVERDUE_MS = 120_000
 
 const timeRange = (from: string, to: string): string => `${moment(Date.parse(from))} to ${moment(Date.parse(to))}`
 
+/** A cell explains only so many ranges. */
+const MAX_OUTDATED_SHOWN = 3
+
+export function outdatedNotes(outdated: Outdated[] = []): string[] {
+  const notes = outdated.slice(0, MAX_OUTDATED_SHOWN).map(({ from, to, measurement, message }) => {
+    const subject = measurement ? `The results for ${measurement}` : 'The results'
+    const times = from === to ? `of ${moment(Date.parse(from))}` : `from ${timeRange(from, to)}`
+    return `${subject} ${times} may be outdated. ${message}`
+  })
+  const others = outdated.length - notes.length
+  return others > 0 ? [...notes, `The same may be true of ${counted(others, 'later range')}.`] : notes
+}
+
 export function stateStatus(runs: Runs | undefined, now: number): Status {
   if (!runs) return UNKNOWN
   const { state, failures, last_error: error, left_out: skipped, next_run: nextRun, warning } = runs
   if (state === 'idle') return { text: 'never runs', tone: 'doubtful', details: [error] }
   const skipNote = skipped && `Missed runs were skipped from ${timeRange(skipped.from, skipped.to)}.`
+  const outdated = outdatedNotes(runs.outdated)
+  const notes = [skipNote, warning, ...outdated]
   // A query that is being retried is reported as running.
-  if (failures || error) return { text: 'failing', tone: 'bad', details: [error, skipNote, warning] }
+  if (failures || error) return { text: 'failing', tone: 'bad', details: [error, ...notes] }
   if (state === 'waiting' && nextRun && now - Date.parse(nextRun) > OVERDUE_MS) {
-    return { text: 'overdue', tone: 'doubtful', details: [skipNote, warning] }
+    return { text: 'overdue', tone: 'doubtful', details: notes }
   }
+  if (outdated.length) return { text: 'outdated results', tone: 'doubtful', details: notes }
 
   const tone = skipped || warning ? 'doubtful' : undefined
-  return { text: state === 'waiting' ? 'scheduled' : state, tone, details: [skipNote, warning] }
+  return { text: state === 'waiting' ? 'scheduled' : state, tone, details: notes }
 }
 
 export function lastRunStatus(runs: Runs | undefined, now: number): Status {

@@ -12,6 +12,15 @@ export interface Backfill {
   error: string | null
 }
 
+/** Results of a continuous query or a task that may differ from their source. */
+export interface Outdated {
+  from: string
+  to: string
+  measurement?: string | null
+  /** Why, and what to do. */
+  message: string
+}
+
 /** An entry of `/api/v1/continuous_queries`. A query that never runs has only a state and an error. */
 export interface Runs {
   state: 'running' | 'waiting' | 'failing' | 'idle'
@@ -29,6 +38,7 @@ export interface Runs {
   warning?: string
   /** Missed intervals that were too old to be computed automatically. */
   left_out?: { from: string; to: string }
+  outdated?: Outdated[]
 }
 
 interface QueryName {

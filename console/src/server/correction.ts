@@ -58,8 +58,14 @@ const parametersOf = ({ database, policy, policyId }: Bucket): Record<string, st
   id: policyId,
 })
 
+/** The console only removes and restores wrong values, so roll-ups are always computed again. */
 export const runStep = (bucket: Bucket, step: Step): Promise<StepReport> =>
-  json(PATH, { method: 'POST', parameters: parametersOf(bucket), body: JSON.stringify(step) })
+  json(PATH, {
+    method: 'POST',
+    parameters: parametersOf(bucket),
+    headers: { 'X-Hyperbytedb-Recompute': 'true' },
+    body: JSON.stringify(step),
+  })
 
 /** What each value of a step contains now. This changes nothing. */
 export async function lookUp(bucket: Bucket, step: Step, signal?: AbortSignal): Promise<(string | null)[]> {

@@ -1,7 +1,7 @@
 /** What the Tasks page says about a task. */
 import { distance, duration } from '../format'
 import type { Status } from '../status'
-import { OVERDUE_MS } from './continuous-status'
+import { OVERDUE_MS, outdatedNotes } from './continuous-status'
 import type { Task, TaskRun } from './tasks'
 
 /** For so long, an undelivered request decides the state of its task, whatever the later runs do. */
@@ -37,6 +37,8 @@ export function stateStatus(task: Task, now: number): Status {
   if (hasRecentUndelivered(task, now)) return { text: 'not delivered', tone: 'bad', details: [lastUndeliveredError] }
   if (lastRunWarning) return warningStatus(lastRunWarning)
   if (isOverdue(task, now)) return { text: 'overdue', tone: 'doubtful' }
+  if (task.outdatedRuns)
+    return { text: 'outdated results', tone: 'doubtful', details: outdatedNotes(task.outdatedRuns) }
   return { text: 'scheduled' }
 }
 

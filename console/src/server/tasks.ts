@@ -1,5 +1,6 @@
 /** The node's Flux tasks. */
 import { isSameScript } from '../tasks/edits'
+import type { Outdated } from './continuous'
 import { withoutDuplicates } from './creation'
 import { json, request } from './request'
 
@@ -23,6 +24,7 @@ export interface Task {
   lastUndeliveredAt?: string
   lastUndeliveredError?: string
   nextRunAt?: string
+  outdatedRuns?: Outdated[]
   updatedAt?: string
 }
 

@@ -1,6 +1,6 @@
 //! Holds back a new kind of change until every member knows it. An older member would stop at it until its upgrade.
 
-use proto::protocol::SECURE_PROTOCOL;
+use proto::protocol::ROLL_UP_PROTOCOL;
 use proto::v1::Introduction;
 use proto::v1::change::Kind;
 use proto::{ClusterError, ErrorCode};
@@ -14,7 +14,7 @@ use crate::node::Node;
 /// When a member is too old, or has not said which protocol it knows.
 pub(super) fn check_members_know(node: &Node, kind: Option<&Kind>) -> Result<(), ClusterError> {
     let required = match kind {
-        Some(Kind::Secure(_)) => SECURE_PROTOCOL,
+        Some(Kind::RollUp(_)) => ROLL_UP_PROTOCOL,
         _ => return Ok(()),
     };
 

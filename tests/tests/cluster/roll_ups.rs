@@ -115,7 +115,7 @@ fn task_counts_late_points_unless_it_reads_its_own_results() {
             "rollup",
             "chained",
             "start: -11s, stop: -10s",
-            "last()",
+            r#"last() |> duplicate(column: "_start", as: "_time")"#,
         );
         let double = "map(fn: (r) => ({r with _value: r._value * 2}))";
         create_task(&cluster, leader, "scaled", "scaled", "start: -1s", double);
@@ -205,4 +205,59 @@ fn late_point_at_a_follower_replaces_the_top_value_on_all_members_although_the_l
     cluster.nodes[leader].start();
 
     cluster.wait_for_count(TOTAL, 5);
+}
+
+#[test]
+fn outdated_results_show_on_all_members_and_a_new_leader_follows_corrections_and_old_points() {
+    let mut cluster = Cluster::new(3).with_elections();
+    cluster.set("cluster", "heartbeat_interval_secs", "1");
+    cluster.set("continuous_queries", "run_interval", "\"200ms\"");
+    let mut cluster = start_with_points(cluster);
+    let leader = cluster.leader();
+    let follower = (leader + 1) % 3;
+    let line = |value: u32, second: u32| format!("old v={value} {second}000000000");
+    let first_points = [line(1, 10), line(2, 20)].join("\n");
+    cluster.client(leader).write("d", &first_points);
+    let select = "SELECT sum(v) AS n INTO rollup FROM old GROUP BY time(2s)";
+    let create = format!("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN {select} END");
+    cluster.change_schema(leader, "d", &create);
+    cluster.wait_for_count(TOTAL, 3);
+    cluster.change_schema(leader, "d", "DELETE FROM old WHERE time = 20000000000");
+
+    cluster.client(follower).write("d", &line(40, 21));
+    for index in 0..3 {
+        wait::eventually(|| {
+            let list = cluster
+                .client(index)
+                .get("/api/v1/continuous_queries")
+                .json();
+            let outdated = &list["continuous_queries"][0]["outdated"];
+            assert_eq!(outdated[0]["reason"], "source_deleted", "{list}");
+        });
+    }
+
+    cluster.nodes[leader].kill();
+    cluster.client(follower).write("d", &line(300, 11));
+    wait::until("another leader", || {
+        (cluster.leader() != leader).then_some(())
+    });
+    cluster.nodes[leader].start();
+    cluster.wait_for_count(TOTAL, 303);
+
+    let other = cluster.client((cluster.leader() + 1) % 3);
+    let step = json!({
+        "series": [{"measurement": "old", "tags": {}}],
+        "changes": [[{"series": 0, "time": "11000000000", "field": "v", "old": "300", "new": "30"}]],
+    });
+    let headers = [("X-Hyperbytedb-Recompute", "true")];
+    wait::eventually(|| {
+        let reply = other.send(
+            "POST",
+            "/api/v1/correct?db=d&rp=autogen",
+            &headers,
+            step.to_string(),
+        );
+        assert_eq!(reply.unwrap().status, 200);
+    });
+    cluster.wait_for_count(TOTAL, 33);
 }

@@ -1,13 +1,15 @@
 //! Continuous queries and tasks include the points that a client writes behind their runs. The test sets the clock, and
 //! minutes count from the next midnight.
 
+mod losses_model;
 mod model;
+mod stale;
 
 use std::time::Duration;
 
 use jiff::Timestamp;
 use process_tests::clock::{FakeClock, second_ahead};
-use process_tests::{Client, Node, Sandbox, wait};
+use process_tests::{Client, Node, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
 const MINUTE_NS: i64 = 60_000_000_000;
@@ -26,7 +28,16 @@ struct Site {
 
 impl Site {
     fn start() -> Self {
-        let mut sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
+        Self::start_in(Sandbox::new())
+    }
+
+    /// Makes three hours a long time, so that tasks need few runs to pass it.
+    fn start_with_short_catch_up() -> Self {
+        Self::start_in(Sandbox::new().with("continuous_queries", "catch_up_max", "\"1h\""))
+    }
+
+    fn start_in(sandbox: Sandbox) -> Self {
+        let mut sandbox = sandbox.with("continuous_queries", "run_interval", "\"100ms\"");
         let clock = FakeClock::install(&mut sandbox);
         // The node would otherwise take up to a second to see each new minute.
         sandbox.launcher.push("FAKETIME_NO_CACHE=1".to_owned());
@@ -74,12 +85,23 @@ impl Site {
 
     /// Creates a task that applies `steps` to `source`, and stores the result in `target`. Returns its path.
     fn create_task(&self, source: &str, range: &str, steps: &str, target: &str) -> String {
+        self.create_task_into("d", source, range, steps, target)
+    }
+
+    fn create_task_into(
+        &self,
+        bucket: &str,
+        source: &str,
+        range: &str,
+        steps: &str,
+        target: &str,
+    ) -> String {
         let flux = format!(
             r#"import "date"
             import "influxdata/influxdb/monitor"
             option task = {{name: "{target}", every: {TASK_MINUTES}m}}
             from(bucket: "d") |> range(start: {range}) |> filter(fn: (r) => r._measurement == "{source}") |> {steps}
-              |> set(key: "_measurement", value: "{target}") |> to(bucket: "d")"#
+              |> set(key: "_measurement", value: "{target}") |> to(bucket: "{bucket}")"#
         );
         let body = json!({ "flux": flux }).to_string();
         let reply = self
@@ -137,18 +159,6 @@ impl Site {
         });
     }
 
-    /// Waits until no query has intervals that are left out, or a backfill that has not finished.
-    fn wait_for_backfills(&self) {
-        wait::eventually(|| {
-            for query in self.statuses() {
-                assert!(query["left_out"].is_null(), "{query}");
-            }
-            for query in self.statuses() {
-                assert_eq!(query["backfill"]["state"], "finished", "{query}");
-            }
-        });
-    }
-
     fn pass(&mut self, minute: i64) {
         self.set_clock(minute);
         self.wait_for_queries();
@@ -172,23 +182,78 @@ impl Site {
         json!(rows)
     }
 
-    /// Lets minutes pass until a statement has these rows. The clock waits for the scheduler, so that a slow node does not
-    /// use the minutes up.
+    /// What a query or a task lists as outdated, with its first and its last minute.
+    fn outdated(&self, job: &str) -> Vec<(i64, i64, Value)> {
+        let tasks = self.client().get("/api/v2/tasks").json();
+        let statuses = self.statuses();
+        let mut all = statuses.iter().chain(tasks["tasks"].as_array().unwrap());
+        let status = all.find(|status| status["name"] == job).unwrap();
+
+        let minute = |time: &Value| {
+            let time: Timestamp = time.as_str().unwrap().parse().unwrap();
+            (i64::try_from(time.as_nanosecond()).unwrap() - self.midnight_ns) / MINUTE_NS
+        };
+        let entries = status["outdated"]
+            .as_array()
+            .or(status["outdatedRuns"].as_array());
+        entries
+            .into_iter()
+            .flatten()
+            .map(|entry| (minute(&entry["from"]), minute(&entry["to"]), entry.clone()))
+            .collect()
+    }
+
+    /// Lets minutes pass until a job lists these minutes as outdated, for these reasons.
+    #[track_caller]
+    fn await_outdated(&mut self, job: &str, expected: &[(i64, i64, &str)]) {
+        self.await_state(1, |site| {
+            let outdated = site.outdated(job);
+            let found = outdated
+                .iter()
+                .map(|(from, to, entry)| (*from, *to, entry["reason"].as_str().unwrap()));
+            if found.eq(expected.iter().copied()) {
+                Ok(())
+            } else {
+                Err(format!("{job} has {outdated:?} instead of {expected:?}"))
+            }
+        });
+    }
+
+    fn correct(&self, statement: &str) {
+        let undo = self.sandbox.path().join("undo");
+        let _absent = std::fs::remove_file(&undo);
+        self.run_correct(&[statement, "--apply", undo.to_str().unwrap()]);
+    }
+
+    fn run_correct(&self, arguments: &[&str]) {
+        let mut command =
+            self.sandbox
+                .command(&["correct", "--url", self.client().url(), "--db", "d"]);
+        tools::run(command.args(arguments));
+    }
+
+    /// Lets minutes pass until a statement has these rows.
     #[track_caller]
     fn await_rows(&mut self, statement: &str, expected: &Value) {
-        let last_minute = self.minute + 8 * 60;
-        let has_rows = wait::within(wait::DEADLINE, || {
-            let has_rows = self.rows(statement) == *expected;
-            if !has_rows && self.minute < last_minute && self.has_scheduler_caught_up() {
-                self.set_clock(self.minute + 1);
-            }
-            has_rows.then_some(())
+        self.await_state(1, |site| match site.rows(statement) {
+            rows if rows == *expected => Ok(()),
+            rows => Err(format!("{statement}: {rows} instead of {expected}")),
         });
-        assert!(
-            has_rows.is_some(),
-            "{statement}: {} instead of {expected}",
-            self.rows(statement)
-        );
+    }
+
+    /// Lets time pass in steps of some minutes until `check` passes. The clock waits for the scheduler, so that a slow node
+    /// does not use the minutes up.
+    #[track_caller]
+    fn await_state(&mut self, step_minutes: i64, check: impl Fn(&Self) -> Result<(), String>) {
+        let last_minute = self.minute + 8 * 60 * step_minutes;
+        let passed = wait::within(wait::DEADLINE, || {
+            let passed = check(self).ok();
+            if passed.is_none() && self.minute < last_minute && self.has_scheduler_caught_up() {
+                self.set_clock(self.minute + step_minutes);
+            }
+            passed
+        });
+        assert!(passed.is_some(), "{:?}", check(self));
     }
 }
 
@@ -233,7 +298,7 @@ fn punctual_points_cost_no_repeat_and_a_late_batch_costs_one() {
 }
 
 #[test]
-fn repeat_keeps_a_result_whose_source_has_had_a_delete_or_that_is_too_old() {
+fn repeat_keeps_a_result_whose_source_has_had_a_delete_but_no_other_however_old() {
     let mut site = Site::start();
     site.write(&[("m v=1", -5)]);
     site.create_query("q", SUMS);
@@ -247,7 +312,8 @@ fn repeat_keeps_a_result_whose_source_has_had_a_delete_or_that_is_too_old() {
 
     site.write(&[-4, 2, DAY + 3, DAY + 12].map(|minute| ("m v=20", minute)));
 
-    site.await_rows(TOTALS, &json!([[0, 1], [DAY, 3], [DAY + 10, 21]]));
+    site.await_rows(TOTALS, &json!([[0, 21], [DAY, 3], [DAY + 10, 21]]));
+    site.await_outdated("q", &[(DAY, DAY + 10, "source_deleted")]);
 }
 
 #[test]
@@ -381,6 +447,7 @@ fn task_whose_results_would_get_other_times_or_levels_is_not_repeated() {
 
     assert_eq!(site.rows("SELECT v FROM peak"), json!([[1, 1]]));
     assert_eq!(site.rows("SELECT v FROM levels"), json!([[0, 1]]));
+    site.await_outdated("peak", &[(10, 10, "would_not_overwrite")]);
 }
 
 #[test]
@@ -415,7 +482,6 @@ fn clock_that_starts_behind_makes_no_outage_of_intervals_that_have_results() {
         site.write(&[("m,h=a v=1", 31), ("m,h=b v=2", 31)]);
         site.pass(40);
         site.pass(3 * DAY);
-        site.wait_for_backfills();
         let _deleted = site.client().query("d", "DROP SERIES FROM m WHERE h = 'b'");
 
         let mut site = site.restart_at(1);
@@ -426,7 +492,9 @@ fn clock_that_starts_behind_makes_no_outage_of_intervals_that_have_results() {
         }
         site.pass(3 * DAY + 20);
 
-        site.wait_for_backfills();
+        // Missed intervals are computed before this point is.
+        site.write(&[("m,h=a v=5", 2 * DAY - 60)]);
+        site.await_outdated("q", &[(2 * DAY - 60, 2 * DAY - 50, "source_deleted")]);
         assert_eq!(site.rows(TOTALS), json!([[30, 3]]));
     }
 }

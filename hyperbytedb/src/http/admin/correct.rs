@@ -6,15 +6,18 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use change_log::{Actor, ChangeLine};
-use correction_protocol::{MAX_STEP_BYTES, Step, StepAction, StepReport};
+use correction_protocol::{MAX_STEP_BYTES, RECOMPUTE_HEADER, Step, StepAction, StepReport};
 use http_server::layers::Authorize;
 use hyper::{Method, StatusCode};
 use influxql::quote_ident;
-use replication::{Cluster, SchemaChanger};
+use replication::{Cluster, ReplicationError, SchemaChanger};
 use serde_json::json;
 use services::write::{WriteDestination, WriteService};
 use storage::correction::{StepEffect, StepTarget};
-use storage::{CorrectionChange, Engine, Reservation, SchemaChange};
+use storage::{
+    CorrectionChange, Engine, RemovalCause, Reservation, RollUpChange, Schema, SchemaChange,
+    TableName, TimeSpan, WrittenTimes,
+};
 use tokio::runtime::Handle;
 
 use super::backup::{check_exists, storage_error};
@@ -54,6 +57,7 @@ pub async fn handle(
         runtime: Handle::current(),
         target,
         flushes,
+        recomputes: request.headers.contains_key(RECOMPUTE_HEADER),
     };
 
     // A step runs to its end even if its client leaves.
@@ -149,6 +153,8 @@ struct StepRunner {
     target: StepTarget,
     /// An S3 mirror receives tombstones but no WAL. So the new values of a move must be in files before its old ones go.
     flushes: bool,
+    /// See [`RECOMPUTE_HEADER`].
+    recomputes: bool,
 }
 
 impl StepRunner {
@@ -165,7 +171,10 @@ impl StepRunner {
             }
         }
 
-        let planned = reservation.plan_step(step, action).map_err(storage_error)?;
+        let mut planned = reservation.plan_step(step, action).map_err(storage_error)?;
+        if self.recomputes {
+            planned = planned.with_cause(RemovalCause::WrongValues);
+        }
         if let Some(effect) = planned.effect {
             let what = self.describe(&effect);
             let line = self
@@ -175,7 +184,48 @@ impl StepRunner {
             line.write(&committed);
             committed?;
         }
+        drop(reservation);
+
+        if action == StepAction::Write {
+            self.tell_jobs(step, &planned.report)?;
+        }
         Ok(planned.report)
+    }
+
+    /// Tells the jobs of all members where the step has written, which a removal does by itself. The values that were
+    /// found to be changed already count too, because an earlier attempt may have ended before it came this far.
+    fn tell_jobs(&self, step: &Step, report: &StepReport) -> Result<(), HttpError> {
+        let left_out: BTreeSet<&usize> = report.skipped.iter().chain(&report.expired).collect();
+        let made = step
+            .changes
+            .iter()
+            .enumerate()
+            .filter(|(index, _)| !left_out.contains(index));
+        let mut values = WrittenTimes::default();
+        for value in made
+            .flat_map(|(_, change)| change)
+            .filter(|value| !value.is_condition())
+        {
+            let table = TableName {
+                database: self.target.database.name.clone(),
+                policy: self.target.policy.clone(),
+                measurement: step.series[value.series].measurement.clone(),
+            };
+            values.add(&table, [TimeSpan::new(value.time.0, value.time.0)]);
+        }
+        if values.is_empty() || !self.engine.with_schema(Schema::has_jobs) {
+            return Ok(());
+        }
+
+        let change = SchemaChange::RollUp(RollUpChange::Corrected {
+            values,
+            makes_stale: self.recomputes,
+        });
+        match self.changer.apply(&change, &self.actor) {
+            // Until all members know protocol 7, only the backfills that the command advises update the roll-ups.
+            Ok(()) | Err(ReplicationError::OlderMember(_)) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// The text of a step in the log of changes.

@@ -564,6 +564,7 @@ fn replication_status(error: &ReplicationError) -> StatusCode {
         ReplicationError::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
         ReplicationError::Rejected(_) | ReplicationError::Conflict(..) => StatusCode::BAD_REQUEST,
         ReplicationError::ReplicatorDown { .. }
+        | ReplicationError::OlderMember(_)
         | ReplicationError::Unavailable(_)
         | ReplicationError::Syncing { .. }
         | ReplicationError::NotMember { .. }

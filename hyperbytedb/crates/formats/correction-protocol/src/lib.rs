@@ -19,3 +19,7 @@ pub use step::{
     Change, InvalidStep, LookupReport, MAX_STEP_BYTES, MAX_STEP_VALUES, Series, Step, StepAction,
     StepReport, Tags, ValueChange,
 };
+
+/// Marks a step that changes or removes wrong values, and renames or moves none. Roll-ups are then computed again. It is
+/// no parameter, because a node of the previous release refuses those that it does not know.
+pub const RECOMPUTE_HEADER: &str = "x-hyperbytedb-recompute";

@@ -293,6 +293,12 @@ impl Plan {
         &self.buckets.targets
     }
 
+    /// The earliest time that the script reads; `None` if it reads nothing, or only its run can tell.
+    #[must_use]
+    pub fn read_from_ns(&self) -> Option<i64> {
+        Some(scanned_times(&self.graph.as_ref()?.streams)?.first)
+    }
+
     /// Returns true if the script mentions a function that writes.
     #[must_use]
     pub fn may_write(&self) -> bool {

@@ -40,8 +40,6 @@ pub struct TaskFeatures {
     pub checks: bool,
     /// `alert.when` or `alert.silent`, with or without a receiver.
     pub alerts: bool,
-    /// `system.time`, or a call of a selector such as `max()`. The times of its results may then differ when it runs again.
-    pub has_varying_times: bool,
 }
 
 impl TaskFeatures {

@@ -52,6 +52,7 @@ pub struct ScanBudget {
     /// The start of the statement.
     start: Option<Instant>,
     is_continuous: bool,
+    reads_expired: bool,
     /// Set when a continuous query leaves out a result that does not fit its type.
     has_omitted_results: AtomicBool,
     repeated_times: RepeatedTimes,
@@ -115,15 +116,24 @@ impl ScanBudget {
     pub fn for_continuous_query(repeated_times: RepeatedTimes) -> Self {
         Self {
             is_continuous: true,
+            reads_expired: true,
             repeated_times,
             ..Self::new(None)
         }
     }
 
-    /// Returns true if the statement also reads expired points that are retained for continuous queries.
+    #[must_use]
+    pub fn with_expired(self, reads_expired: bool) -> Self {
+        Self {
+            reads_expired,
+            ..self
+        }
+    }
+
+    /// Returns true if the statement also reads expired points that are retained for jobs.
     #[must_use]
     pub fn reads_expired(&self) -> bool {
-        self.is_continuous
+        self.reads_expired
     }
 
     /// Reports a result that does not fit its type. A continuous query goes on without it, or one counter would stop the

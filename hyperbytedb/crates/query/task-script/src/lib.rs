@@ -3,10 +3,12 @@
 //! - `option` reads and rewrites a script's `option task`.
 //! - `own_results` guesses whether a script reads what it writes.
 //! - `times` computes the times of a schedule.
+//! - `varying` finds out whether a second run would overwrite the points of the first.
 
 mod option;
 mod own_results;
 mod times;
+mod varying;
 
 use flux::BucketRef;
 pub use flux::TaskFeatures;
@@ -16,6 +18,7 @@ use storage::{Organization, Task};
 pub use option::{OptionError, OptionPatch, TaskOption, format_offset};
 pub use own_results::seems_to_read_its_results;
 pub use times::{CatchUp, RunTimes, SECOND_NS};
+pub use varying::VaryingColumns;
 
 /// Scripts must be small, because a task's record is written again after every run.
 const MAX_SCRIPT_BYTES: usize = 64 << 10;
@@ -45,6 +48,8 @@ pub struct ScriptBuckets {
     /// False if the script may choose further buckets while it runs. This is a search of its text, so a comment that
     /// names such a function counts too.
     pub is_complete: bool,
+    /// The earliest time that it reads, if that is known before it runs.
+    pub read_from_ns: Option<i64>,
 }
 
 impl ScriptBuckets {
@@ -63,6 +68,7 @@ impl ScriptBuckets {
                 buckets.writes = plan.writes().to_vec();
                 buckets.sources = plan.sources().to_vec();
                 buckets.targets = plan.targets().to_vec();
+                buckets.read_from_ns = plan.read_from_ns();
             }
             Err(_) if is_placeholder(script) => {}
             Err(error) => return Err(ScriptError::Flux(error.to_string())),

@@ -70,7 +70,7 @@ pub(crate) fn describe(change: &SchemaChange, actor: &Actor, schema: &Schema) ->
         Stream(change) => describe_stream(change),
         Secret(change) => Some(describe_secrets(change)),
         // A step may also write values, so the route logs it as a whole.
-        Correction(_) => None,
+        Correction(_) | RollUp(_) => None,
         Secure => Some("REQUIRE CREDENTIALS".to_string()),
     }
 }

@@ -73,6 +73,7 @@ impl Recovery {
             },
             WriteError::Replication(
                 ReplicationError::ReplicatorDown { .. }
+                | ReplicationError::OlderMember(_)
                 | ReplicationError::Unavailable(_)
                 | ReplicationError::Syncing { .. }
                 | ReplicationError::NotMember { .. }

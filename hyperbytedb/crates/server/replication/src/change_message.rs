@@ -24,6 +24,7 @@ fn encode_kind(change: &SchemaChange) -> Result<Kind, ReplicationError> {
         | SchemaChange::Task { .. }
         | SchemaChange::Stream(_)
         | SchemaChange::Secret(_)
+        | SchemaChange::RollUp(_)
         | SchemaChange::Correction(_) => encode_json(change)?,
         SchemaChange::Secure => Kind::Secure(v1::Secure {}),
         SchemaChange::CreateDatabase { name, policy } => encode_create_database(name, policy),
@@ -133,6 +134,7 @@ fn encode_json(change: &SchemaChange) -> Result<Kind, ReplicationError> {
         }
         SchemaChange::Stream(_) => serde_json::to_vec(change).map(|json| Kind::Stream(json.into())),
         SchemaChange::Secret(_) => serde_json::to_vec(change).map(|json| Kind::Secret(json.into())),
+        SchemaChange::RollUp(_) => serde_json::to_vec(change).map(|json| Kind::RollUp(json.into())),
         SchemaChange::Correction(_) => {
             serde_json::to_vec(change).map(|json| Kind::Correction(json.into()))
         }
@@ -319,6 +321,7 @@ pub(super) fn decode_change(kind: Option<Kind>) -> Result<SchemaChange, ChangeDe
         Kind::Organization(json)
         | Kind::Stream(json)
         | Kind::Secret(json)
+        | Kind::RollUp(json)
         | Kind::Correction(json) => decode_organization(&json)?,
         Kind::Secure(_) => SchemaChange::Secure,
         Kind::DropDatabase(drop) => SchemaChange::DropDatabase { name: drop.name },

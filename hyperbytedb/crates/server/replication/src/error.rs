@@ -73,6 +73,9 @@ pub enum ReplicationError {
         message: String,
         state: MemberState,
     },
+    /// A member may not know this kind of change yet.
+    #[error("{0}")]
+    OlderMember(String),
     /// A retry may succeed.
     #[error("{0}")]
     Unavailable(String),
@@ -115,6 +118,7 @@ impl From<ClusterError> for ReplicationError {
             ErrorCode::SchemaRefused | ErrorCode::MembersRefused | ErrorCode::Malformed => {
                 ReplicationError::Rejected(error.message)
             }
+            ErrorCode::Protocol => ReplicationError::OlderMember(error.message),
             ErrorCode::OutcomeUnknown => ReplicationError::OutcomeUnknown(error.message),
             _ => ReplicationError::Unavailable(error.message),
         }

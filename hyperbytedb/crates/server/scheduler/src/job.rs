@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use auth::Authenticator;
+use parking_lot::Mutex;
 use replication::{Cluster, SchemaChanger};
 use services::monitor::Statistics;
 use services::statements::{NotificationSettings, ReadService};
@@ -42,7 +43,7 @@ pub struct SchedulerSettings {
     pub max_concurrent: usize,
     /// The longest duration of a run; `None` for no limit.
     pub timeout: Option<Duration>,
-    /// How far back missed runs are caught up, and runs are repeated for late points.
+    /// How far back missed runs are caught up, in order. Older ones, and older late points, use the old lane.
     pub catch_up_max: Duration,
 }
 
@@ -62,6 +63,8 @@ pub struct JobContext {
     pub notices: NoticeQuota,
     pub late_points: Arc<LatePoints>,
     pub write_inboxes: Arc<WriteInboxes>,
+    /// Held while a ledger changes, because a query and its backfill have different workers.
+    pub ledger_lock: Arc<Mutex<()>>,
 }
 
 /// The inputs of one planning round, so that all jobs are planned for the same moment.
@@ -144,8 +147,7 @@ pub trait Job: Sized + Send + 'static {
 
     /// The name of the kind's worker, and its key in [`LatePoints`].
     const NAME: &'static str;
-    /// True if a run also waits for the writers that are due at the same time. Cycles must then be broken, and a run is
-    /// repeated whenever one of those is.
+    /// True if a run also waits for the writers that are due at the same time. Cycles must then be broken.
     const RUNS_AFTER_WRITERS: bool = true;
     /// False if the kind never repeats a run for late writes.
     const HAS_REPEATS: bool = true;
@@ -211,7 +213,7 @@ pub trait Job: Sized + Send + 'static {
     fn add_late_writes(&self, _all: &mut LateWrites) {}
 
     /// Has this node keep the expired points that runs have yet to read. Called on every member, since any may take over.
-    fn keep_sources(_jobs: &JobTable<Self>, _engine: &Engine) {}
+    fn keep_sources(_jobs: &mut JobTable<Self>, _engine: &Engine) {}
 
     /// The earliest write time among the arrivals that a run may have missed.
     fn missed_since(&self, _arrivals: &Arrivals, _engine: &Engine) -> Option<i64> {
@@ -230,5 +232,5 @@ pub trait Job: Sized + Send + 'static {
     fn step_down(&mut self) {}
 
     /// Sets the gauges. `lag_ns` is `None` on a node that is not the leader.
-    fn report(_jobs: &JobTable<Self>, _lag_ns: Option<u64>, _statistics: &Statistics) {}
+    fn report(_jobs: &JobTable<Self>, _lag_ns: Option<u64>, _context: &JobContext) {}
 }

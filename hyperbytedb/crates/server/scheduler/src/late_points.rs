@@ -1,9 +1,9 @@
 //! Repeats the runs that have missed points because those were still on another node of the cluster.
 //!
 //! A run never waits long for a silent member, or one dead node would stop all roll-ups. Instead, when points arrive
-//! that were written before a run was due, the job is moved back in memory, and catches up from there as after downtime.
-//! Results thus become what they would be had every point been written to this node. The points that a client itself
-//! writes late are the job of `late_writes`. What a repeated run writes is late in turn for the runs that read it.
+//! that were written before a run was due, the job begins a pass from that run on, without gathering them first. Results
+//! thus become what they would be had every point been written to this node. What a repeated run of a task writes is late
+//! in turn for the checks and alerts that read it.
 //!
 //! A new leader cannot tell which points its predecessor had. The leader therefore publishes the time up to which runs
 //! are *settled*: all earlier writes have been replicated, and no run that missed them remains to be repeated. A node
@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use storage::{Arrival, Engine, TableName, TimeSpan};
+use storage::{Arrival, Engine, TableName, TimeSpan, WrittenTimes};
 
 use crate::job::{Job, PlanningRound};
 use crate::table::JobTable;
@@ -24,8 +24,16 @@ const SETTLE_STEP_NS: i64 = 10_000_000_000;
 /// The points that have arrived from other nodes, summarized by table.
 pub type Arrivals = HashMap<Arc<TableName>, Arrival>;
 
+pub fn times(arrivals: &Arrivals) -> WrittenTimes {
+    let mut times = WrittenTimes::default();
+    for (table, arrival) in arrivals {
+        times.add(table, [arrival.times]);
+    }
+    times
+}
+
 /// Keeps the earliest write time of each table, and a time span that covers both.
-pub fn merge(into: &mut Arrivals, arrivals: &Arrivals) {
+fn merge(into: &mut Arrivals, arrivals: &Arrivals) {
     for (table, arrival) in arrivals {
         let merged = into.entry(table.clone()).or_insert(*arrival);
         merged.written_ns = merged.written_ns.min(arrival.written_ns);
@@ -67,10 +75,7 @@ impl LatePoints {
 
     /// Reports the writes of a repeated run as arrivals that were written at `due_ns`, the time at which the run was
     /// due. Only later runs are repeated because of them, so jobs that read each other's results come to an end.
-    ///
-    /// A kind with [`Job::RUNS_AFTER_WRITERS`] does not receive its own writes: [`schedule_repeats`] has already
-    /// rewound its readers.
-    pub(crate) fn report_writes<J: Job>(
+    pub(crate) fn report_writes(
         &self,
         writes: impl Iterator<Item = (TableName, TimeSpan)>,
         due_ns: i64,
@@ -79,10 +84,8 @@ impl LatePoints {
         let arrivals = writes
             .map(|(table, times)| (Arc::new(table), Arrival { times, written_ns }))
             .collect();
-        for (kind, inbox) in self.0.lock().iter_mut() {
-            if *kind != J::NAME || !J::RUNS_AFTER_WRITERS {
-                merge(&mut inbox.arrivals, &arrivals);
-            }
+        for inbox in self.0.lock().values_mut() {
+            merge(&mut inbox.arrivals, &arrivals);
         }
     }
 
@@ -129,7 +132,7 @@ pub fn schedule_repeats<J: Job>(
     let arrivals = late_points.take(J::NAME, engine);
     let settled_ns = engine.runs_settled_ns();
 
-    // Going back further would report runs as skipped that were never missed.
+    // A member that cannot deliver for days would otherwise have each new leader repeat all runs of those days.
     let limit_ns = round.now_ns.saturating_sub(round.catch_up_ns / 2);
     let takeover_ns = (is_new_leader && settled_ns != 0).then(|| limit_ns.max(settled_ns));
     if takeover_ns.is_some() && settled_ns < limit_ns && !jobs.entries.is_empty() {
@@ -141,22 +144,12 @@ pub fn schedule_repeats<J: Job>(
         );
     }
 
-    let mut missed: Vec<Option<i64>> = (jobs.entries.iter())
-        .map(|entry| takeover_ns.or_else(|| entry.job.missed_since(&arrivals, engine)))
-        .collect();
-
-    while missed.iter().any(Option::is_some) {
-        for (entry, written_ns) in jobs.entries.iter_mut().zip(&missed) {
-            if let Some(written_ns) = written_ns {
-                entry
-                    .job
-                    .rewind(*written_ns, takeover_ns.is_none().then_some(&arrivals));
-            }
+    for entry in &mut jobs.entries {
+        if let Some(written_ns) = takeover_ns {
+            entry.job.rewind(written_ns, None);
+        } else if let Some(written_ns) = entry.job.missed_since(&arrivals, engine) {
+            entry.job.rewind(written_ns, Some(&arrivals));
         }
-        if !J::RUNS_AFTER_WRITERS {
-            break;
-        }
-        missed = jobs.order.min_over_writers(&missed);
     }
 
     let unsettled = jobs

@@ -1,23 +1,20 @@
-//! Repeats the runs behind which a client has written. Times are in nanoseconds since 1970.
+//! Tells the jobs of the writes that their runs may have missed. Times are in nanoseconds since 1970.
 //!
-//! The storage engine reports the times that clients have written to each table. Each job keeps those that its runs have
-//! passed, gathers them for a while, and then repeats the runs that depend on them. The engine stores what the jobs keep,
-//! so that a restart forgets nothing.
+//! The storage engine reports the times that clients have written to each table, and those that corrections have changed.
+//! Each job adds those that its runs have passed to its stale ranges. The engine stores what the jobs keep, so that a
+//! restart forgets nothing.
 //!
 //! What a job writes may be late for other jobs in turn. Such writes name the jobs through which they have come, and a job
 //! ignores those that name itself. Jobs that read each other's results therefore come to an end.
 //!
 //! In a cluster, every member keeps the writes until the leader's settled time has passed them, in case it takes over.
 
-mod gathering;
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use parking_lot::Mutex;
-use storage::{Engine, WrittenTimes};
+use storage::{Engine, JobId, WrittenTimes};
 
-pub use self::gathering::Gathering;
 use crate::job::{Job, PlanningRound};
 use crate::table::JobTable;
 
@@ -29,7 +26,10 @@ const TAKEOVER_MARGIN_NS: i64 = 10_000_000_000;
 pub struct JobKey(u64);
 
 impl JobKey {
-    pub fn new(id: &impl Hash) -> Self {
+    /// Stands for the correction that has changed some values.
+    const CORRECTION: Self = Self(0);
+
+    pub fn new(id: &JobId) -> Self {
         let mut hasher = DefaultHasher::new();
         id.hash(&mut hasher);
         Self(hasher.finish())
@@ -44,13 +44,40 @@ pub struct LateWrites {
     pub via: BTreeSet<JobKey>,
     /// A time before they were written, which the settled time of a cluster must not pass.
     pub since_ns: Option<i64>,
+    /// A time by which they had all been written.
+    pub until_ns: i64,
+    /// False if the runs have probably seen them, as after a change of leader.
+    pub is_certain: bool,
+    /// True if these are results that should have been written again, but stay as they are.
+    pub is_outdated: bool,
 }
 
 impl LateWrites {
+    pub fn certain(times: WrittenTimes, until_ns: i64) -> Self {
+        Self {
+            times,
+            until_ns,
+            is_certain: true,
+            ..Self::default()
+        }
+    }
+
+    /// Points that were written since `since_ns`, and that the runs may well have seen.
+    pub fn possible(times: WrittenTimes, since_ns: i64) -> Self {
+        Self {
+            times,
+            since_ns: Some(since_ns),
+            until_ns: i64::MAX,
+            ..Self::default()
+        }
+    }
+
     pub fn merge(&mut self, other: &Self) {
         self.times.merge(&other.times);
         self.via.extend(&other.via);
         self.since_ns = self.since_ns.into_iter().chain(other.since_ns).min();
+        self.until_ns = self.until_ns.max(other.until_ns);
+        self.is_certain |= other.is_certain;
     }
 
     /// Other times with the same cause.
@@ -58,7 +85,7 @@ impl LateWrites {
         Self {
             times,
             via: self.via.clone(),
-            since_ns: self.since_ns,
+            ..*self
         }
     }
 
@@ -84,7 +111,7 @@ struct Inboxes {
 
 #[derive(Default)]
 struct Inbox {
-    /// The writes that the kind has not examined, one item for each `via`.
+    /// The writes that the kind has not examined, one item for each `via` and `is_outdated`.
     unread: Vec<LateWrites>,
     /// The writes for which it has runs to repeat, or would have as the leader.
     kept: LateWrites,
@@ -99,13 +126,17 @@ impl Inbox {
             return;
         }
 
-        match self.unread.iter_mut().find(|old| old.via == writes.via) {
+        match self
+            .unread
+            .iter_mut()
+            .find(|old| old.via == writes.via && old.is_outdated == writes.is_outdated)
+        {
             Some(old) => old.merge(writes),
             None => self.unread.push(writes.clone()),
         }
     }
 
-    /// The unread results of jobs. The engine itself keeps the unread writes of clients.
+    /// The unread results of jobs and corrections. The engine itself keeps the unread writes of clients.
     fn unread_results(&self) -> impl Iterator<Item = &LateWrites> {
         self.unread.iter().filter(|writes| !writes.via.is_empty())
     }
@@ -125,6 +156,14 @@ impl WriteInboxes {
         }
     }
 
+    /// Tells all jobs of results, and has the engine store them at once.
+    pub(crate) fn report_durably(&self, results: &LateWrites, engine: &Engine) {
+        if !results.times.is_empty() {
+            self.report(results, None);
+            self.0.lock().store(None, false, engine);
+        }
+    }
+
     /// A time before all writes that are not dealt with yet.
     pub(crate) fn earliest_ns(&self) -> Option<i64> {
         let inboxes = self.0.lock();
@@ -141,16 +180,18 @@ impl WriteInboxes {
         let mut inboxes = self.0.lock();
         let since_ns = inboxes.taken_ns.replace(engine.now_ns());
         let (position, times) = engine.take_writes();
+        let corrected = engine.take_corrected();
         let writes = LateWrites {
-            times,
-            via: BTreeSet::new(),
             since_ns: Some(since_ns.unwrap_or_else(|| engine.runs_settled_ns())),
+            ..LateWrites::certain(times, engine.now_ns())
         };
+        let corrected = writes.passed_on(JobKey::CORRECTION, corrected);
         for (name, inbox) in &mut inboxes.by_kind {
             if *name == kind {
                 inbox.has_no_jobs = !has_jobs;
             }
             inbox.add(&writes);
+            inbox.add(&corrected);
         }
 
         let Some(inbox) = inboxes.by_kind.get_mut(kind) else {
@@ -181,10 +222,16 @@ impl WriteInboxes {
             inbox.position = Some(position);
             inbox.kept = kept;
         }
+        inboxes.store(Some(position), must_store, engine);
+    }
+}
 
-        let active = || inboxes.by_kind.values().filter(|inbox| !inbox.has_no_jobs);
+impl Inboxes {
+    /// Tells the engine which writes the kinds need. If none has jobs, all up to `position` are settled.
+    fn store(&self, position: Option<u64>, must_store: bool, engine: &Engine) {
+        let active = || self.by_kind.values().filter(|inbox| !inbox.has_no_jobs);
         let slowest = active().map(|inbox| inbox.position).min();
-        let Some(position) = slowest.unwrap_or(Some(position)) else {
+        let Some(position) = slowest.unwrap_or(position) else {
             return;
         };
 
@@ -252,11 +299,10 @@ pub fn deliver<J: Job>(
     let inboxes = &round.context.write_inboxes;
     let has_jobs = J::HAS_REPEATS && !jobs.entries.is_empty();
     let (position, mut unread) = inboxes.take(J::NAME, has_jobs, engine);
-    unread.push(LateWrites {
-        times: std::mem::take(standby).into_times(),
-        via: BTreeSet::new(),
-        since_ns: Some(engine.runs_settled_ns()),
-    });
+    unread.push(LateWrites::possible(
+        std::mem::take(standby).into_times(),
+        engine.runs_settled_ns(),
+    ));
 
     for writes in unread.iter().filter(|writes| !writes.times.is_empty()) {
         for entry in &mut jobs.entries {

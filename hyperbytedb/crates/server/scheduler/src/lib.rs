@@ -12,7 +12,8 @@
 //! - `worker` starts and ends their runs while this node is the leader.
 //! - `order` finds the jobs that wait for others, with the help of `pattern`.
 //! - `turns` shares the slots among the jobs that are due.
-//! - `late_points` finds the runs that have missed points of other nodes, and `late_writes` those behind which a client has written.
+//! - `late_points` finds the runs that have missed points of other nodes, and `late_writes` hands out the writes of clients.
+//! - `stale` keeps what a job must compute again, and decides whether it may.
 //! - `queries`, `backfill` and `tasks` are the three kinds.
 
 mod backfill;
@@ -22,6 +23,7 @@ mod late_writes;
 mod order;
 mod pattern;
 mod queries;
+mod stale;
 mod table;
 mod tasks;
 mod turns;
@@ -35,6 +37,7 @@ use storage::Engine;
 
 pub use job::{JobContext, SchedulerSettings};
 pub use queries::ContinuousQueryList;
+pub use stale::report::outdated_runs;
 pub use tasks::{CANCELED, NoticeQuota, RunningSenders, TaskError, TaskPatch, TaskService};
 
 use self::backfill::BackfillJob;

@@ -3,17 +3,18 @@
 //! - `schedule` decides when a query runs and over which time range, and `plan` which run comes next.
 //! - `join` decides whether runs may share a statement, `batches` builds the statements, and `runner` executes them.
 //! - `sources` inspects the tables that a query reads, and `missed` finds the points that other members deliver late.
-//! - `repeats` finds the intervals behind which a client has written, and `outage` fills those that were left out.
+//! - `late` keeps the stale ranges, `dependence` finds them, `repeats` plans their steps, and `outage` adds those that were
+//!   left out.
 //! - `list` reports the state of all queries.
 //!
-//! The stored progress of a query is the *checkpoint* of its last run, from which the next run follows. To repeat
-//! runs for late points, a job plans from an earlier checkpoint that it keeps in memory, until it has caught up with
-//! the stored one.
+//! The stored progress of a query is the *checkpoint* of its last run, from which the next run follows.
 
 pub mod batches;
 pub mod definition;
+mod dependence;
 mod id;
 pub mod join;
+mod late;
 mod list;
 mod missed;
 mod outage;
@@ -28,21 +29,22 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use query::scan_budget::RepeatedTimes;
-use services::monitor::Statistics;
-use storage::{Engine, LastRun, Schema, TimeSpan};
+use storage::{Engine, JobId, LastRun, Schema};
 
 use self::batches::{build_batches, statement_ranges};
 use self::definition::QueryDefinition;
 pub use self::id::ContinuousQueryId;
 pub use self::list::ContinuousQueryList;
 use self::plan::{PlannedRun, RunCandidate};
-use self::repeats::{Repeat, RepeatRun};
+use self::repeats::{RepeatStep, to_span};
 use self::runner::{RunFailure, RunOutput, classify_error};
 use self::sources::{SourceRetention, SourceTables, find_policy, result_times};
 use crate::job::{Job, JobContext, PendingWork, PlanningRound, RunAttempts, RunVerdict};
 use crate::late_points::Arrivals;
-use crate::late_writes::{Gathering, JobKey, LateWrites};
+use crate::late_writes::{JobKey, LateWrites};
 use crate::order::TableUsage;
+use crate::stale::report::has_outdated_results;
+use crate::stale::{Lane, StaleRanges};
 use crate::table::JobTable;
 
 /// A query that can run.
@@ -59,19 +61,19 @@ pub struct QueryJob {
     skipped: Option<Range<i64>>,
     /// The checkpoint of the scheduled run in progress.
     started: Option<i64>,
-    gathering: Gathering,
-    repeat: Option<Repeat>,
-    /// The earliest write time of the late points that a run may have missed. It becomes `rewound_to` once no run is in
-    /// progress.
-    missed_since: Option<i64>,
-    /// While runs are being repeated, this takes the place of the recorded last run.
-    rewound_to: Option<i64>,
+    stale: StaleRanges,
+    /// The number of intervals in the next step of a pass.
+    step_size: i64,
+    /// Steps alternate with the regular runs that are due, so that neither starves.
+    was_last_run_step: bool,
+    /// True while a query whose results this one reads has old ranges to compute. Its own would get partial results.
+    waits_for_writers: bool,
 }
 
 /// A run that may start.
 pub enum QueryRun {
     Scheduled(PlannedRun),
-    Repeat(RepeatRun),
+    Repeat(RepeatStep),
 }
 
 /// How a run has ended.
@@ -99,12 +101,10 @@ impl QueryJob {
     /// Collects the state that planning needs.
     fn candidate(&self, failures: u32, engine: &Engine) -> RunCandidate {
         let retention = SourceRetention::new(&self.definition, engine);
-        let recorded = self.recorded_run(engine);
         RunCandidate {
             schedule: self.definition.schedule,
             created: self.id.created_ns(),
-            last_run: recorded.map(|time| time.min(self.rewound_to.unwrap_or(time))),
-            recorded_run: recorded,
+            last_run: self.recorded_run(engine),
             failures,
             source_duration_ns: retention.duration_ns,
             retained_since: retention.retained_since,
@@ -113,50 +113,12 @@ impl QueryJob {
         }
     }
 
-    /// The intervals whose final run has started, and was due within `catch_up_ns` before `now_ns`.
-    fn repeatable(&self, now_ns: i64, catch_up_ns: i64, engine: &Engine) -> Range<i64> {
-        let schedule = &self.definition.schedule;
-        let oldest = self.id.created_ns().max(now_ns.saturating_sub(catch_up_ns));
-        // The checkpoint lies in the future if the clock was set back.
-        let checkpoint = self.recorded_run(engine).max(self.started);
-        let newest = checkpoint.map_or(oldest, |time| time.min(engine.now_ns()));
-        schedule.interval_start(oldest)..schedule.interval_start(newest)
-    }
-
-    /// The next run for late writes, if one is due.
-    fn plan_repeat(&mut self, round: &PlanningRound<'_>) -> Option<RepeatRun> {
-        let engine = &round.context.engine;
-        let period_ns = self.definition.schedule.run_period().mean_nanos();
-        if self.repeat.is_none() {
-            let (writes, first_ns) = self.gathering.begin_repeat(period_ns, round.now_ns)?;
-            let from = self.repeatable(first_ns, round.catch_up_ns, engine).start;
-            self.repeat = Some(Repeat { writes, from });
+    fn plan_repeat(&mut self, context: &JobContext) -> Option<QueryRun> {
+        let mut step = self.plan_step(Lane::Recent, context);
+        if step.is_none() && !self.waits_for_writers {
+            step = self.plan_step(Lane::Old, context);
         }
-
-        let finished = self.repeatable(round.now_ns, round.catch_up_ns, engine);
-        let run = (self.repeat.as_ref()?).next_run(&self.definition, finished.end, engine);
-        if run.is_none() {
-            self.repeat = None;
-            self.gathering.end_repeat();
-        }
-        run
-    }
-
-    /// Records the end of a run for late writes. Its retry is gathered again, so that it holds up no regular run.
-    fn complete_repeat(&mut self, run: &RepeatRun, is_retried: bool, context: &JobContext) {
-        let Some(mut repeat) = self.repeat.take() else {
-            return;
-        };
-        if is_retried {
-            self.gathering.end_repeat();
-            return self.gathering.add(&repeat.writes, context.engine.now_ns());
-        }
-
-        let results = result_times(&self.definition, &run.ranges, &context.engine);
-        let results = repeat.writes.passed_on(JobKey::new(&self.id), results);
-        context.write_inboxes.report(&results, None);
-        repeat.from = run.end();
-        self.repeat = Some(repeat);
+        step.map(QueryRun::Repeat)
     }
 
     /// Records a scheduled run that will not be retried.
@@ -174,34 +136,21 @@ impl QueryJob {
         let engine = &context.engine;
         let database = &self.id.database;
         let name = &self.id.query.name;
-        if let Some(times) = &run.times
-            && self.rewound_to.is_none()
-        {
+        if let Some(times) = &run.times {
             // The queries that read these results wait for them, but a task may have run already.
             let previous = self.recorded_run(engine).unwrap_or(times.start);
             let start = self.definition.schedule.interval_start(previous);
             let new_intervals = start.max(times.start)..times.end;
             let results = result_times(&self.definition, &[new_intervals], engine);
-            let results = LateWrites::default().passed_on(JobKey::new(&self.id), results);
+            let results = LateWrites::certain(Default::default(), engine.now_ns())
+                .passed_on(JobKey::new(self.stale.job()), results);
             context.write_inboxes.report(&results, Some(Self::NAME));
         }
-        if let Some(times) = &run.times
-            && self.rewound_to.is_some()
-        {
-            let tables =
-                SourceTables::new(&self.definition, engine).target_tables(&self.definition);
-            let times = TimeSpan::new(times.start, times.end - 1);
-            let writes = tables.into_iter().map(|table| (table, times));
-            context.late_points.report_writes::<Self>(writes, run.due);
-        }
-        // A repeated run must not move the record back.
-        let recorded = self.rewound_to.and(self.recorded_run(engine));
-        let ahead = recorded.filter(|time| (run.checkpoint + 1..=engine.now_ns()).contains(time));
-        self.rewound_to = ahead.map(|_| run.checkpoint);
+
         let last_run = LastRun {
             database: database.clone(),
             name: name.clone(),
-            at_ns: ahead.unwrap_or(run.checkpoint),
+            at_ns: run.checkpoint,
         };
         self.note_replaced_run(last_run.at_ns, engine)?;
         engine.record_last_runs(&[last_run])
@@ -242,10 +191,10 @@ impl Job for QueryJob {
             error: None,
             skipped: None,
             started: None,
-            gathering: Gathering::default(),
-            repeat: None,
-            missed_since: None,
-            rewound_to: None,
+            stale: StaleRanges::new(JobId::from(&id.query)),
+            step_size: late::FIRST_STEP_SIZE,
+            was_last_run_step: false,
+            waits_for_writers: false,
         })
     }
 
@@ -254,18 +203,28 @@ impl Job for QueryJob {
     }
 
     fn pending(&mut self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> PendingWork {
-        // A run in progress would undo this when it ends.
-        if let Some(written_ns) = self
-            .missed_since
-            .take_if(|_| attempts.running_since_ns.is_none())
-        {
-            let checkpoint = self.definition.schedule.checkpoint_for(written_ns);
-            self.rewound_to = self.rewound_to.into_iter().chain([checkpoint]).min();
-        }
         let candidate = self.candidate(attempts.failures, &round.context.engine);
         self.candidate
             .insert(candidate)
             .pending(round.now_ns, round.catch_up_ns)
+    }
+
+    fn coordinate(jobs: &mut JobTable<Self>, round: &PlanningRound<'_>) {
+        let are_busy: Vec<Option<()>> = jobs
+            .entries
+            .iter()
+            .map(|entry| {
+                entry
+                    .job
+                    .stale
+                    .has_old_work(&round.context.engine)
+                    .then_some(())
+            })
+            .collect();
+        let busy_writers = jobs.order.min_over_writers(&are_busy);
+        for (entry, busy_writer) in jobs.entries.iter_mut().zip(busy_writers) {
+            entry.job.waits_for_writers = busy_writer.is_some();
+        }
     }
 
     fn plan(
@@ -276,24 +235,25 @@ impl Job for QueryJob {
     ) -> Option<QueryRun> {
         let candidate = self.candidate.take()?;
         if let Err(error) = self.fill_outage(round.context) {
-            tracing::error!(%error, "cannot begin the backfill of a continuous query's outage");
+            tracing::error!(%error, "cannot save the intervals that a continuous query has missed");
         }
+        let period_ns = self.definition.schedule.run_period().mean_nanos();
+        self.stale.begin_passes(period_ns, round);
         if attempts.is_backing_off() {
             return None;
         }
 
-        // A repeat begins first, or a query that is always due would have none. Its further runs give way.
-        if self.repeat.is_none()
-            && let Some(run) = self.plan_repeat(round)
+        if !self.was_last_run_step
+            && let Some(run) = self.plan_repeat(round.context)
         {
-            return Some(QueryRun::Repeat(run));
+            return Some(run);
         }
         match candidate.plan(wait_from_ns, round.now_ns, round.catch_up_ns) {
             Some(run) if run.times.is_some() => return Some(QueryRun::Scheduled(run)),
             Some(run) => self.complete(&run, round.context),
             None => {}
         }
-        self.plan_repeat(round).map(QueryRun::Repeat)
+        self.plan_repeat(round.context)
     }
 
     fn start(
@@ -308,6 +268,7 @@ impl Job for QueryJob {
             return None;
         }
 
+        self.was_last_run_step = matches!(run, QueryRun::Repeat(_));
         let mut ranges = Vec::new();
         let earlier = match &mut run {
             QueryRun::Scheduled(run) => {
@@ -330,7 +291,7 @@ impl Job for QueryJob {
                         engine,
                     )
                     .and_then(|parts| build_batches(&definition, &ranges, &parts, now_ns)),
-                QueryRun::Repeat(run) => run.batches(&definition, engine),
+                QueryRun::Repeat(run) => run.batches(engine),
             };
             let output = match batches {
                 Ok(batches) => runner::run(&id, batches, &earlier, &context).await,
@@ -379,13 +340,14 @@ impl Job for QueryJob {
         let run = match run {
             QueryRun::Scheduled(run) => run,
             QueryRun::Repeat(run) => {
-                self.complete_repeat(&run, is_retried, context);
+                self.end_step(run, result.as_ref().err(), duration, context);
                 return RunVerdict::Inconclusive;
             }
         };
         self.started = None;
 
         if let (Ok(points), Some(times)) = (&result, run.times.clone()) {
+            self.note_computed(to_span(&times), context);
             self.last_success = Some(CompletedRun {
                 times,
                 points: *points,
@@ -415,24 +377,14 @@ impl Job for QueryJob {
     }
 
     fn receive(&mut self, writes: &LateWrites, round: &PlanningRound<'_>) {
-        if writes.via.contains(&JobKey::new(&self.id)) {
-            return;
-        }
-
-        let engine = &round.context.engine;
-        let finished = self.repeatable(round.now_ns, round.catch_up_ns, engine);
-        let late = repeats::late_part(&self.definition, &writes.times, &finished, engine);
-        self.gathering.add(&writes.with_times(late), round.now_ns);
+        self.keep_late_part(writes, round);
     }
 
     fn add_late_writes(&self, all: &mut LateWrites) {
-        let repeated = self.repeat.as_ref().map(|repeat| &repeat.writes);
-        for writes in self.gathering.writes().into_iter().chain(repeated) {
-            all.merge(writes);
-        }
+        self.stale.add_unsettled(all);
     }
 
-    fn keep_sources(jobs: &JobTable<Self>, engine: &Engine) {
+    fn keep_sources(jobs: &mut JobTable<Self>, engine: &Engine) {
         let mut needs = Vec::new();
         for job in jobs.entries.iter().map(|entry| &entry.job) {
             let checkpoint = job.recorded_run(engine).unwrap_or(i64::MIN);
@@ -445,30 +397,30 @@ impl Job for QueryJob {
                 needs.extend(expiring.map(|policy| (policy.clone(), start)));
             });
         }
-        engine.keep_for_first_runs(&needs);
+        engine.keep_for_first_runs(Self::NAME, &needs);
     }
 
     fn missed_since(&self, arrivals: &Arrivals, engine: &Engine) -> Option<i64> {
         missed::earliest_missed(&self.definition, arrivals, engine)
     }
 
-    fn rewind(&mut self, written_ns: i64, _arrivals: Option<&Arrivals>) {
-        self.missed_since = self.missed_since.into_iter().chain([written_ns]).min();
+    fn rewind(&mut self, written_ns: i64, arrivals: Option<&Arrivals>) {
+        self.add_arrivals(written_ns, arrivals);
     }
 
     fn repeat_from_ns(&self) -> Option<i64> {
-        self.missed_since.into_iter().chain(self.rewound_to).min()
+        self.stale.recent_since_ns()
     }
 
     fn step_down(&mut self) {
-        self.missed_since = None;
-        self.rewound_to = None;
-        (self.started, self.gathering, self.repeat) = Default::default();
+        self.started = None;
+        self.stale.step_down();
         // The next leader's runs may succeed before this node leads again.
         self.error = None;
     }
 
-    fn report(jobs: &JobTable<Self>, lag_ns: Option<u64>, statistics: &Statistics) {
+    fn report(jobs: &JobTable<Self>, lag_ns: Option<u64>, context: &JobContext) {
+        let statistics = &context.statistics;
         let running = jobs.entries.iter().filter(|entry| entry.run.is_some());
         statistics.continuous_running.set(running.count() as u64);
         statistics.continuous_lag_ns.set(lag_ns.unwrap_or(0));
@@ -478,5 +430,11 @@ impl Job for QueryJob {
             .iter()
             .filter(|entry| entry.job.error.is_some());
         statistics.continuous_failing.set(failing.count() as u64);
+
+        let outdated = jobs
+            .entries
+            .iter()
+            .filter(|entry| has_outdated_results(entry.job.stale.job(), &context.engine));
+        statistics.continuous_outdated.set(outdated.count() as u64);
     }
 }

@@ -223,7 +223,7 @@ impl<J: Job> Worker for Scheduler<J> {
             let jobs = self.jobs.clone();
             let mut jobs = jobs.lock();
             self.poll(&mut jobs);
-            J::report(&jobs, self.lag_ns, &self.context.statistics);
+            J::report(&jobs, self.lag_ns, &self.context);
         });
     }
 

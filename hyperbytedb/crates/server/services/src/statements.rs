@@ -38,7 +38,7 @@ mod warnings;
 
 pub use self::flux::{
     Deliveries, FluxError, FluxRequest, FluxScript, Footprint, NotificationSettings, Notifier,
-    PostError, RunKind, TaskRun, check_secret_right,
+    PointKeys, PostError, RunKind, TaskRun, check_secret_right, find_bucket,
 };
 pub use self::promql::{ListKind, PromqlError, PromqlQuestion, PromqlRequest};
 pub use self::sql::{EngineReaper, SqlRequest};

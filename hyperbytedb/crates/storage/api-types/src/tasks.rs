@@ -44,6 +44,8 @@ pub struct Task {
     pub last_undelivered_at: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_undelivered_error: Option<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub outdated_runs: Vec<serde_json::Value>,
     pub created_at: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub updated_at: Option<String>,

@@ -35,6 +35,7 @@ pub mod corruption;
 pub mod database;
 pub mod digests;
 pub mod file;
+pub mod job_ledger;
 mod kind;
 mod marks;
 pub mod membership;

@@ -30,7 +30,7 @@ pub(crate) use self::description::{describe_database, describe_group, policy_id}
 use self::lookup::{ColumnChoice, StepLookup};
 use self::verdict::{Verdict, is_made, judge};
 use crate::catalog::change::SchemaChange;
-use crate::catalog::part::{CorrectionChange, TombstonePart, ValueRemoval};
+use crate::catalog::part::{CorrectionChange, RemovalCause, TombstonePart, ValueRemoval};
 use crate::catalog::pin::DatabasePin;
 use crate::catalog::record::PolicyName;
 use crate::clock::Version;
@@ -53,6 +53,20 @@ pub struct StepTarget {
 pub struct PlannedStep {
     pub report: StepReport,
     pub effect: Option<StepEffect>,
+}
+
+impl PlannedStep {
+    /// Says why the step removes values, if it does.
+    #[must_use]
+    pub fn with_cause(mut self, cause: RemovalCause) -> Self {
+        if let Some(StepEffect::Remove(SchemaChange::Correction(CorrectionChange::Remove(
+            removal,
+        )))) = &mut self.effect
+        {
+            removal.cause = cause;
+        }
+        self
+    }
 }
 
 #[derive(Debug)]
@@ -206,6 +220,7 @@ impl ReservedStep<'_> {
                     database: self.target.database.name.clone(),
                     policy: self.target.policy.clone(),
                     read_at_index,
+                    cause: RemovalCause::Move,
                     tables: parts::table_removals(step, tables, &lookup, present, self.version)?,
                 };
                 removal_effect(state, removal)?

@@ -16,6 +16,7 @@ pub(crate) mod organization;
 pub(crate) mod policy;
 pub(crate) mod rename;
 pub(crate) mod resumed_cleanup;
+pub(crate) mod roll_up;
 pub(crate) mod shortening;
 pub(crate) mod snapshot;
 pub(crate) mod stream;

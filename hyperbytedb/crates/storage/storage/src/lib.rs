@@ -75,14 +75,18 @@ pub use catalog::database::{
     DEFAULT_POLICY, Database, Policy, PolicyChange, shard_duration_for, shard_group,
 };
 pub use catalog::file::{FileEntry, tag_column};
+pub use catalog::job_ledger::{
+    Backfilled, JobId, JobLedger, Outdated, OutdatedReason, PassProgress, RollUpChange,
+};
 pub use catalog::missing::LostPoints;
 pub use catalog::names::{MeasurementNames, Rename};
 pub use catalog::offline::set_password_offline;
 pub use catalog::organization::{
     Mapping, Organization, OrganizationChange, OrganizationProfile, Token,
 };
+pub use catalog::part::RemovalCause;
 pub use catalog::part::{CorrectionChange, SortedSpans, TombstonePart, ValueRemoval};
-pub use catalog::past_deletes::PastDelete;
+pub use catalog::past_deletes::{DeleteKind, PastDelete};
 pub use catalog::permission::{Action, Permission, PermissionScope, ResourceId, ResourceType};
 pub use catalog::pin::DatabasePin;
 pub use catalog::record::{

@@ -219,13 +219,30 @@ impl HttpSession {
         body: Bytes,
         time_limit: Duration,
     ) -> Result<HttpResponse, ConnectionError> {
-        let headers = [
-            (CONTENT_TYPE.to_string(), content_type.to_string()),
+        let request =
+            RepeatableRequest::safe(method, path, time_limit).with_body(content_type, body);
+        self.send_once(&request, time_limit)
+    }
+
+    pub(crate) fn send_once(
+        &mut self,
+        request: &RepeatableRequest<'_>,
+        time_limit: Duration,
+    ) -> Result<HttpResponse, ConnectionError> {
+        let mut headers = vec![
+            (CONTENT_TYPE.to_string(), request.content_type.to_string()),
             // Subcommands act on whole results, so `query.max_row_limit` must not shorten them.
             ("x-hyperbytedb-all-rows".to_string(), "1".to_string()),
             (CHECKS_FAILURE_LINE_HEADER.to_string(), "1".to_string()),
         ];
-        let response = self.send_with_headers(method, path, &headers, body, time_limit)?;
+        headers.extend(
+            request
+                .flag
+                .map(|name| (name.to_string(), "true".to_string())),
+        );
+
+        let (method, body) = (request.method.clone(), request.body.clone());
+        let response = self.send_with_headers(method, request.path, &headers, body, time_limit)?;
         let numeric_header = |name: &str| response.headers().get(name)?.to_str().ok()?.parse().ok();
         let code = response.headers().get(CODE_HEADER);
         Ok(HttpResponse {

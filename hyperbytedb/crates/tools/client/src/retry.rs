@@ -60,6 +60,8 @@ pub struct RepeatableRequest<'a> {
     /// Whether `time_limit` also bounds all attempts together.
     pub has_deadline: bool,
     pub repetition: Repetition,
+    /// The name of a further header, which is sent with the value `true`.
+    pub flag: Option<&'a str>,
 }
 
 impl<'a> RepeatableRequest<'a> {
@@ -74,6 +76,7 @@ impl<'a> RepeatableRequest<'a> {
             time_limit,
             has_deadline: false,
             repetition: Repetition::Safe,
+            flag: None,
         }
     }
 
@@ -238,13 +241,7 @@ impl HttpSession {
                 return Err(ConnectionError::Cancelled);
             }
 
-            let sent = self.send(
-                request.method.clone(),
-                request.path,
-                request.content_type,
-                request.body.clone(),
-                attempts.next_time_limit(request),
-            );
+            let sent = self.send_once(request, attempts.next_time_limit(request));
             if sent.is_ok() {
                 ANSWERING_SERVERS.lock().insert(url.clone());
             }

@@ -9,7 +9,8 @@ use client::body_limit::{BodyLimit, TOO_LARGE};
 use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
 use client::retry::{RepeatableRequest, Repetition, WholeResponse};
 use correction_protocol::{
-    DatabaseDescription, GroupDescription, PointsLine, Series, SeriesPoints, Step, StepReport,
+    DatabaseDescription, GroupDescription, PointsLine, RECOMPUTE_HEADER, Series, SeriesPoints,
+    Step, StepReport,
 };
 use hyper::Method;
 use influxql::{TIME_MAX, TIME_MIN, quote_ident};
@@ -107,12 +108,14 @@ impl Node {
         Ok(self.read_json(response, "the description of a shard group")?)
     }
 
-    /// Runs a step, after a flush if `flushes` is true. Returns `None` if the node wants smaller steps.
+    /// Runs a step, after a flush if `flushes` is true. Returns `None` if the node wants smaller steps. With
+    /// `recomputes`, the node brings the roll-ups up to date.
     pub fn run_step(
         &mut self,
         policy: &Policy,
         step: &Step,
         flushes: bool,
+        recomputes: bool,
     ) -> Result<Option<StepReport>> {
         let mut path = format!(
             "/api/v1/correct?db={}&rp={}&id={}",
@@ -131,7 +134,10 @@ impl Node {
             return Ok(None);
         }
 
-        let request = request(Method::POST, &path).with_body("application/json", body.into());
+        let request = RepeatableRequest {
+            flag: recomputes.then_some(RECOMPUTE_HEADER),
+            ..request(Method::POST, &path).with_body("application/json", body.into())
+        };
         let response = self.session.fetch(&request)?;
         if is_divisible && response.status == TOO_LARGE {
             // The node also refuses a step that is slow to look up, which says nothing about the next one.

@@ -49,6 +49,7 @@ pub fn run_passes(
             node: &mut *node,
             pass,
             needs_flush: pass == Pass::Remove && has_replacements,
+            recomputes: !journal.extent.moves_values,
         };
 
         for &step in steps {
@@ -204,6 +205,8 @@ struct Sender<'a> {
     node: &'a mut Node,
     pass: Pass,
     needs_flush: bool,
+    /// After a rename or a move, new roll-ups would stand beside the old ones, and count twice.
+    recomputes: bool,
 }
 
 impl Sender<'_> {
@@ -220,7 +223,10 @@ impl Sender<'_> {
         }
 
         let step = build_step(changes.iter().map(|(_, change)| change), self.pass);
-        let Some(part) = self.node.run_step(policy, &step, self.needs_flush)? else {
+        let Some(part) = self
+            .node
+            .run_step(policy, &step, self.needs_flush, self.recomputes)?
+        else {
             let (first, second) = changes.split_at(changes.len() / 2);
             self.send(policy, first, offset, report)?;
             return self.send(policy, second, offset + first.len(), report);

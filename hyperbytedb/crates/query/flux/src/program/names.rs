@@ -220,7 +220,6 @@ impl Resolver<'_> {
             Body::Scalar(_) | Body::Tables(_) => {
                 self.may_write |= function.writes();
                 self.task_features.sends |= function.name == POST;
-                self.task_features.has_varying_times |= function.name == "system.time";
                 self.task_features.reads_secrets |= function.name == GET_SECRET;
                 self.task_features.alerts |= function.name == functions::alert::TASK;
                 return Ok(Kind::Constant(Value::Function(Callable::Builtin(function))));

@@ -20,26 +20,6 @@ use crate::limits::Limits;
 use crate::pattern::Pattern;
 use crate::value::{Array, Name, Value};
 
-/// The functions whose values decide which rows they keep, and so which times.
-const SELECTORS: [&str; 16] = [
-    "bottom",
-    "first",
-    "highestAverage",
-    "highestCurrent",
-    "highestMax",
-    "last",
-    "limit",
-    "lowestAverage",
-    "lowestCurrent",
-    "lowestMin",
-    "max",
-    "min",
-    "sample",
-    "tail",
-    "top",
-    "unique",
-];
-
 pub(super) struct Resolver<'a> {
     /// `None` selects the survey mode.
     limits: Option<&'a Limits>,
@@ -354,7 +334,6 @@ impl<'a> Resolver<'a> {
             .function(&call.callee)
             .filter(|function| !function.is_constant() && !function.is_option());
         if let Some(function) = named.map(Function::original) {
-            self.task_features.has_varying_times |= SELECTORS.contains(&function.name);
             for ast::Property { name, .. } in &call.arguments {
                 if let Err(message) = function.position(&name.text) {
                     self.report_missing(

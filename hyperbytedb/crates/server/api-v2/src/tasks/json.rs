@@ -72,6 +72,7 @@ pub fn task_json(engine: &Engine, task: &Task) -> api_types::Task {
             let messages = request_messages(run).chain(run.error.clone());
             messages.collect::<Vec<_>>().join(". ")
         }),
+        outdated_runs: scheduler::outdated_runs(task, engine),
         created_at: format_time(task.created_ns),
         updated_at: task.updated_ns.map(format_time),
     }

@@ -9,8 +9,11 @@ use std::time::{Duration, Instant};
 
 use change_log::Actor;
 use services::statements::backfills;
-use storage::{Backfill, BackfillState, BackfillStep, Schema, Version};
+use storage::{
+    Backfill, BackfillState, BackfillStep, Backfilled, JobId, Schema, TimeSpan, Version,
+};
 
+use super::coverage;
 use super::prepare::{PreparedStep, prepare};
 use super::step::next_step_size;
 use crate::job::{Job, JobContext, PendingWork, PlanningRound, RunAttempts, RunVerdict};
@@ -20,6 +23,7 @@ use crate::queries::ContinuousQueryId;
 use crate::queries::definition::QueryDefinition;
 use crate::queries::runner::{self, FailureCause, RunFailure, RunOutput, classify_error};
 use crate::queries::sources::result_times;
+use crate::stale::ledger::{self, Finding};
 
 /// The time that a healthy cluster may need to learn that a write has reached all members.
 const REPLICATION_ALLOWANCE: Duration = Duration::from_secs(5);
@@ -50,6 +54,8 @@ pub struct BackfillJob {
     definition: QueryDefinition,
     /// The number of intervals in the next step.
     intervals: i64,
+    /// What this node has computed since its start; `None` before its first step.
+    covered: Option<Backfilled>,
 }
 
 impl BackfillJob {
@@ -63,6 +69,56 @@ impl BackfillJob {
         let backfill = backfills.find(|backfill| backfill.query == self.id.query.name)?;
         (backfill.created == self.created && backfill.progress.state == BackfillState::Running)
             .then(|| backfill.clone())
+    }
+
+    /// Tells the query's ledger and its readers of a step that has ended. `backfill` has the progress after the step.
+    fn report_step(
+        &mut self,
+        backfill: &Backfill,
+        step: &PreparedStep,
+        output: &RunOutput,
+        context: &JobContext,
+    ) {
+        let engine = &context.engine;
+        let job = JobId::from(&self.id.query);
+        if let Some(times) = step.times.clone().filter(|_| output.points > 0) {
+            let results = LateWrites::certain(
+                result_times(&self.definition, &[times], engine),
+                engine.now_ns(),
+            );
+            context.write_inboxes.report(
+                &results.passed_on(JobKey::new(&job), results.times.clone()),
+                None,
+            );
+        }
+
+        let progress = &backfill.progress;
+        let Some(covered) = self
+            .covered
+            .as_mut()
+            .filter(|_| output.failure.is_none() && step.skip_reason.is_none())
+        else {
+            // The next step begins a new record, so that this one stays a gap.
+            self.covered = None;
+            return;
+        };
+        covered.times.last = progress.done_ns.saturating_sub(1);
+
+        // Intervals without points have nothing to compute, so their reports end too.
+        let mut requested = TimeSpan::new(covered.times.first, covered.times.last);
+        if progress.rejection.is_none() {
+            requested.first = backfill.range.from_ns.map_or(i64::MIN, |from| {
+                self.definition.schedule.interval_start(from)
+            });
+        }
+        ledger::update(&job, context, |ledger| {
+            if !covered.times.is_empty() {
+                ledger::add_backfilled(ledger, covered);
+            }
+            if !requested.is_empty() {
+                ledger::record(&mut ledger.outdated, &Finding::Requested(requested));
+            }
+        });
     }
 
     /// Stores the progress, and logs a failure or the end of the backfill. Returns false if it cannot be stored.
@@ -164,6 +220,7 @@ impl Job for BackfillJob {
             created: id.created,
             definition: id.query_id.definition()?,
             intervals: 1,
+            covered: None,
         })
     }
 
@@ -211,6 +268,13 @@ impl Job for BackfillJob {
             self.intervals,
             &context.engine,
         );
+        if self.covered.is_none() {
+            self.covered = Some(coverage::begin(
+                &self.definition,
+                backfill.progress.done_ns,
+                &context.engine,
+            ));
+        }
         Some(async move {
             let result = match step {
                 Ok(step) => execute_step(&id, step, &context).await,
@@ -238,25 +302,24 @@ impl Job for BackfillJob {
         let verdict = match result {
             Ok((step, output)) => {
                 self.intervals = next_step_size(self.intervals, elapsed);
-                if let Some(times) = step.times.clone().filter(|_| output.points > 0) {
-                    let results = result_times(&self.definition, &[times], &context.engine);
-                    let results = LateWrites::default().passed_on(JobKey::new(&self.id), results);
-                    context.write_inboxes.report(&results, None);
-                }
-
                 progress.points += output.points as u64;
                 progress.error = None;
-                let rejection = output
+                let failure = output
                     .failure
-                    .map(|failure| failure.message)
-                    .or(step.skip_reason);
-                progress.rejection = progress.rejection.take().or(rejection);
+                    .as_ref()
+                    .map(|failure| failure.message.clone());
+                progress.rejection = progress
+                    .rejection
+                    .take()
+                    .or(failure)
+                    .or_else(|| step.skip_reason.clone());
 
                 let end = progress.times.map_or(progress.done_ns, |(_, end)| end);
-                progress.done_ns = step.times.map_or(end, |times| times.end);
+                progress.done_ns = step.times.as_ref().map_or(end, |times| times.end);
                 if progress.done_ns >= end {
                     progress.state = BackfillState::Finished;
                 }
+                self.report_step(&backfill, &step, &output, context);
                 RunVerdict::Advance
             }
             // The step may have been too large.

@@ -7,6 +7,7 @@ use influxql::ast::{
 };
 use influxql::{condition_without_time, ensure_stack, parse_statement};
 use query::error::QueryError;
+use storage::TableName;
 
 use super::schedule::{Following, Schedule};
 use crate::order::TableUsage;
@@ -140,6 +141,46 @@ impl QueryDefinition {
     pub fn has_subquery(&self) -> bool {
         let mut sources = self.select.sources.iter();
         sources.any(|source| matches!(source, Source::Subquery(_)))
+    }
+
+    /// Returns true if the results for each source measurement depend on no other, and go to a measurement of that name.
+    #[must_use]
+    pub fn keeps_measurements_apart(&self) -> bool {
+        self.target()
+            .is_some_and(|target| target.name == MeasurementName::BackReference)
+            && !self.has_subquery()
+            && (self.select.slimit, self.select.soffset) == (0, 0)
+    }
+
+    /// Returns true if series that differ in a tag never share a result.
+    #[must_use]
+    pub fn groups_by(&self, key: &str) -> bool {
+        let is_key = |dimension: &Expr| match dimension {
+            Expr::Wildcard(_) => true,
+            Expr::VarRef { name, .. } => name == key,
+            _ => false,
+        };
+        !self.has_subquery() && self.select.dimensions.iter().any(is_key)
+    }
+
+    /// The same query over only some of its tables.
+    #[must_use]
+    pub fn with_sources<'a>(&self, tables: impl Iterator<Item = &'a TableName>) -> Self {
+        let source = |table: &TableName| {
+            Source::Measurement(Measurement {
+                database: Some(table.database.clone()),
+                retention_policy: Some(table.policy.clone()),
+                name: MeasurementName::Name(table.measurement.clone()),
+            })
+        };
+        Self {
+            schedule: self.schedule,
+            select: SelectStatement {
+                sources: tables.map(source).collect(),
+                ..self.select.clone()
+            },
+            patterns: Vec::new(),
+        }
     }
 
     /// The measurement to which the query writes.

@@ -10,6 +10,7 @@ use services::statements::{backfills, retention_shortfall};
 use storage::{Backfill, Engine};
 
 use super::{ContinuousQueryId, QueryJob};
+use crate::stale::report::outdated_intervals;
 use crate::table::{JobEntry, JobTable};
 
 /// Lists continuous queries. Cheap to clone.
@@ -116,6 +117,13 @@ fn query_entry(
     if let Some(warning) = engine.with_schema(|schema| retention_shortfall(select, now, schema)) {
         entry["warning"] = json!(warning);
     }
+    let id = &query.id;
+    entry["outdated"] = json!(outdated_intervals(
+        query.job.stale.job(),
+        &id.database,
+        &id.query.name,
+        engine
+    ));
     let unfilled = match query.job.gaps(engine) {
         Ok(gaps) => gaps.unfilled,
         Err(error) => {

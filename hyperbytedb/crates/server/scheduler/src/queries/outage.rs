@@ -1,15 +1,14 @@
 //! The intervals that a continuous query has left out, because their runs were due too long ago.
 //!
-//! A backfill computes them. It is stored, so it survives a restart, and it does not hold up the regular runs.
+//! They become stale ranges, so they survive a restart, and do not hold up the regular runs.
 
 use std::ops::Range;
 
-use change_log::Actor;
-use services::statements::backfills;
-use storage::{BackfillRange, BackfillState, BackfillStep, Engine, Result, RunGaps};
+use storage::{Engine, Result, RunGaps};
 
+use super::QueryJob;
+use super::repeats::to_span;
 use super::sources::{SourceRetention, SourceTables};
-use super::{ContinuousQueryId, QueryJob};
 use crate::backfill::ranges_with_results;
 use crate::job::JobContext;
 
@@ -35,7 +34,7 @@ impl QueryJob {
         self.record_gaps(&gaps, engine)
     }
 
-    /// Reports the skipped intervals whose points have expired, and backfills the others.
+    /// Reports the skipped intervals whose points have expired, and makes the others stale.
     pub(super) fn handle_skipped(
         &mut self,
         skipped: Range<i64>,
@@ -45,13 +44,9 @@ impl QueryJob {
         let schedule = &self.definition.schedule;
         let mut gaps = self.gaps(engine)?;
 
-        // While runs are repeated for another member's points, the earlier intervals have their results.
-        let recorded = self.recorded_run(engine);
-        let start = recorded.map_or(skipped.start, |time| schedule.interval_start(time));
-        let start = start.clamp(skipped.start, skipped.end);
-        let start = gaps.replaced_run_ns.map_or(start, |time| {
+        let start = gaps.replaced_run_ns.map_or(skipped.start, |time| {
             let end = schedule.interval_start(time).min(skipped.end);
-            self.end_of_results(start..end, engine)
+            self.end_of_results(skipped.start..end, engine)
         });
         let retention = SourceRetention::new(&self.definition, engine);
         let readable_from = schedule.first_complete_from(retention.retained_since);
@@ -109,35 +104,10 @@ impl QueryJob {
         let mut gaps = self.gaps(&context.engine)?;
         let begun = gaps
             .unfilled
-            .take_if(|times| start_backfill(&self.id, times, context));
+            .take_if(|times| self.stale.add_missed(to_span(times), context));
         if begun.is_some() {
             self.record_gaps(&gaps, &context.engine)?;
         }
         Ok(())
     }
-}
-
-/// Returns false if it must be tried again later, as while another backfill of the query is running.
-fn start_backfill(id: &ContinuousQueryId, times: &Range<i64>, context: &JobContext) -> bool {
-    let database = &id.database;
-    let query = &id.query.name;
-    let is_busy = context.engine.with_schema(|schema| {
-        let backfills = backfills::by_query(schema);
-        let latest = backfills.get(&(database.as_str(), query.as_str()));
-        latest.is_some_and(|backfill| backfill.progress.state == BackfillState::Running)
-    });
-    if is_busy {
-        return false;
-    }
-
-    let step = BackfillStep::Start {
-        range: BackfillRange {
-            from_ns: Some(times.start),
-            to_ns: times.end,
-        },
-        if_never_run: false,
-    };
-    backfills::apply_step(database, query, step, &context.changes, &Actor::Node)
-        .inspect_err(|error| tracing::warn!(database, query, %error, "cannot start the backfill of missed intervals"))
-        .is_ok()
 }

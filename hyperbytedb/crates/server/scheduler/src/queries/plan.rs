@@ -14,8 +14,6 @@ pub struct RunCandidate {
     pub created: i64,
     /// The recorded time of the last run; `None` before the first.
     pub last_run: Option<i64>,
-    /// Later than `last_run` while runs are repeated for late points.
-    pub recorded_run: Option<i64>,
     /// The number of failures since the last successful run.
     pub failures: u32,
     /// The shortest duration of the sources' policies; `i64::MAX` if no points expire.
@@ -134,11 +132,10 @@ impl RunCandidate {
 
         // Intervals that had not ended by the last run have no complete result yet, so computing them loses nothing.
         let unfinished = schedule.interval_start(self.last_run.unwrap_or(self.created));
-        let never_finished = schedule.interval_start(self.recorded_run.unwrap_or(self.created));
         let start = self.first_overlong_start().map_or(retained_from, |start| {
-            start.max(never_finished).min(retained_from)
+            start.max(unfinished).min(retained_from)
         });
-        let start = start.min(never_finished.max(schedule.first_complete_from(self.kept_since)));
+        let start = start.min(unfinished.max(schedule.first_complete_from(self.kept_since)));
         let intact_from = schedule
             .first_complete_from(self.expired_before)
             .min(unfinished);
@@ -180,11 +177,10 @@ impl RunCandidate {
         (can_lose_points && !repeated.is_empty()).then_some(repeated)
     }
 
-    /// The end of the intervals that had ended by the recorded last run. `last_run` would not do, because it is rewound
-    /// for late points. If the record is lost, all runs before `due` may have taken place.
+    /// The end of the intervals that had ended by the last run. If the record is lost, all runs before `due` may have taken place.
     fn finished_until(&self, due: i64) -> i64 {
         self.schedule
-            .interval_start(self.recorded_run.unwrap_or(due.saturating_sub(1)))
+            .interval_start(self.last_run.unwrap_or(due.saturating_sub(1)))
     }
 
     fn retention(&self) -> SourceRetention {

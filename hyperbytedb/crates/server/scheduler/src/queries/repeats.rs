@@ -1,143 +1,352 @@
-//! Finds the intervals of a continuous query that late writes have changed, and that can safely be computed again.
+//! The steps in which a continuous query computes its stale ranges. Its own times are those of its intervals.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use influxql::ast::{Expr, Field, Measurement, MeasurementName, SelectStatement};
+use influxql::ast::{Expr, Field, SelectStatement};
 use query::error::QueryError;
-use query::expression::compile_regex;
-use query::plan::READING_DELAY_NS;
 use query::scan_budget::RepeatedTimes;
 use services::statements::SelectionOrigin;
-use storage::{Engine, PastDelete, TimeSpan, WrittenTimes};
+use storage::{Engine, JobId, Outdated, OutdatedReason, TableName, TimeSpan};
 
+use super::ContinuousQueryId;
 use super::batches::build_batches;
 use super::definition::QueryDefinition;
+use super::dependence::{QueryDependence, dependent_intervals};
 use super::join::can_combine_runs;
 use super::runner::EarlierResults;
-use super::schedule::Schedule;
-use super::sources::{SourceRetention, SourceTables, target_writers};
-use crate::backfill::{scheduled_runs, writable_since};
-use crate::late_writes::LateWrites;
+use super::sources::{SourceRetention, SourceTables, result_times, target_writers};
+use crate::backfill::{next_step, scheduled_runs, writable_since};
+use crate::stale::decision::{self, History, disjoint, intersect, subtract};
+use crate::stale::ledger::Finding;
+use crate::stale::{Lane, Pass, StepEnd};
 
-/// One run repeats at most this many intervals, if each needs a statement of its own.
+/// One step computes at most this many intervals, if each needs a statement of its own.
 const MAX_SEPARATE_INTERVALS: i64 = 1000;
 
-/// The repeat for some late writes, which may take several runs.
-pub struct Repeat {
-    pub writes: LateWrites,
-    /// Earlier intervals are too old, or have been repeated.
-    pub from: i64,
+/// What a step is planned from.
+pub struct StepPlanner<'a> {
+    pub id: &'a ContinuousQueryId,
+    pub definition: &'a QueryDefinition,
+    pub engine: &'a Engine,
+    /// The intervals of which the query has, or may have, final results.
+    pub finished: Range<i64>,
 }
 
-/// The intervals that one run of a repeat computes.
-pub struct RepeatRun {
-    /// Sorted and disjoint, and at least one.
-    pub ranges: Vec<Range<i64>>,
+pub struct RepeatStep {
+    pub lane: Lane,
+    /// Empty if the pass has nothing left to compute.
+    pub parts: Vec<StepPart>,
+    /// The number of intervals.
+    pub size: i64,
+    is_missed: bool,
+    /// Has what the step refuses.
+    end: StepEnd,
 }
 
-/// The part of some writes that concerns the intervals within `finished`.
-pub fn late_part(
-    definition: &QueryDefinition,
-    writes: &WrittenTimes,
-    finished: &Range<i64>,
-    engine: &Engine,
-) -> WrittenTimes {
-    let schedule = &definition.schedule;
-    let last = finished.end.saturating_add(reading_delay_ns(schedule));
-    let passed = TimeSpan::new(i64::MIN, last.saturating_sub(1));
-    let is_late = |span: &TimeSpan| {
-        span.overlaps(passed)
-            && !within(dependent_intervals(definition, *span), finished).is_empty()
-    };
-    // Almost always all writes are punctual, and looking up the sources is not needed.
-    let mut late = WrittenTimes::default();
-    if !writes.spans().any(|span| is_late(&span)) {
-        return late;
-    }
-
-    let sources = SourceTables::new(definition, engine);
-    if sources.includes_target(definition) {
-        return late;
-    }
-    for name in sources.table_names() {
-        let spans = writes.spans_of(&name).iter().copied().filter(is_late);
-        late.add(&name, spans.map(|span| span.intersect(passed)));
-    }
-    late
+/// The intervals that one statement can compute.
+pub struct StepPart {
+    /// The query, with only the sources that are stale.
+    definition: QueryDefinition,
+    /// Those of its [`Subject`]s.
+    measurements: Vec<Option<String>>,
+    times: Vec<TimeSpan>,
 }
 
-impl Repeat {
-    /// The next run; `None` if nothing is left before `finished_until`.
-    pub fn next_run(
+/// The results that are decided on together: those for one measurement if the target is `:MEASUREMENT`, or else all.
+struct Subject {
+    measurement: Option<String>,
+    tables: Vec<TableName>,
+    allowed: Vec<TimeSpan>,
+    refused: Vec<(TimeSpan, OutdatedReason)>,
+}
+
+fn to_range(times: TimeSpan) -> Range<i64> {
+    times.first..times.last.saturating_add(1)
+}
+
+pub fn to_span(range: &Range<i64>) -> TimeSpan {
+    TimeSpan::new(range.start, range.end.saturating_sub(1))
+}
+
+impl StepPlanner<'_> {
+    /// Plans the next step of a pass, which computes up to `size` intervals.
+    pub fn plan(&self, lane: Lane, pass: &Pass, size: i64) -> RepeatStep {
+        let definition = self.definition;
+        let schedule = &definition.schedule;
+        let sources = SourceTables::new(definition, self.engine);
+        let writable_ns = writable_since(definition, self.engine, self.engine.now_ns());
+        let floor = self
+            .finished
+            .start
+            .max(schedule.first_start_from(writable_ns));
+        let from = pass
+            .progress
+            .reached_ns
+            .map_or(floor, |reached| reached.max(floor));
+
+        let stale_times = to_span(&(self.overlap_start(from).max(floor)..self.finished.end));
+        let mut subjects = self.subjects(&sources);
+        self.decide(&mut subjects, pass, stale_times, &sources);
+
+        let allowed = disjoint(subjects.iter().flat_map(|subject| subject.allowed.clone()));
+        let (windows, size) = self.windows(&allowed, from, size, &sources);
+        let reached_ns = windows.last().map(|last| last.last + 1);
+        let passed = to_span(&(from..reached_ns.unwrap_or(i64::MAX)));
+
+        let mut end = StepEnd {
+            reached_ns,
+            ..StepEnd::default()
+        };
+        for subject in &subjects {
+            self.add_refusals(subject, passed, &mut end);
+        }
+        RepeatStep {
+            lane,
+            parts: self.parts(subjects, &windows),
+            size,
+            is_missed: pass.progress.is_missed,
+            end,
+        }
+    }
+
+    /// Where a statement for the interval at `start` must begin to give the values of a regular run.
+    fn overlap_start(&self, start: i64) -> i64 {
+        let schedule = &self.definition.schedule;
+        if can_combine_runs(self.definition.statement(), schedule) {
+            start
+        } else {
+            schedule.covered_start(start)
+        }
+    }
+
+    fn subjects(&self, sources: &SourceTables) -> Vec<Subject> {
+        let mut tables: BTreeMap<Option<String>, Vec<TableName>> = BTreeMap::new();
+        let is_separate = self.definition.keeps_measurements_apart();
+        for table in sources.table_names().map(Arc::unwrap_or_clone) {
+            let measurement = is_separate.then(|| table.measurement.clone());
+            tables.entry(measurement).or_default().push(table);
+        }
+
+        let subject = |(measurement, tables)| Subject {
+            measurement,
+            tables,
+            allowed: Vec::new(),
+            refused: Vec::new(),
+        };
+        tables.into_iter().map(subject).collect()
+    }
+
+    /// Divides the stale intervals of each subject within `limit`.
+    fn decide(
         &self,
-        definition: &QueryDefinition,
-        finished_until: i64,
-        engine: &Engine,
-    ) -> Option<RepeatRun> {
+        subjects: &mut [Subject],
+        pass: &Pass,
+        limit: TimeSpan,
+        sources: &SourceTables,
+    ) {
+        let (definition, engine) = (self.definition, self.engine);
         let schedule = &definition.schedule;
         let retention = SourceRetention::new(definition, engine);
-        let writable_since = writable_since(definition, engine, engine.now_ns());
-        let from = self
-            .from
-            .max(schedule.first_complete_from(retention.retained_since))
-            .max(retention.intact_from(schedule))
-            .max(schedule.first_start_from(writable_since));
+        let ledger = engine.job_ledger(&JobId::from(&self.id.query));
+        let progress = &pass.progress;
 
-        let sources = definition.sources();
-        let mut deletes = engine.past_deletes();
-        deletes.retain(|delete| sources.iter().any(|source| concerns(delete, source)));
-
-        let spans = self.writes.times.spans();
-        let mut ranges = ranges_to_repeat(definition, spans, &deletes, &(from..finished_until));
-        let start = ranges.first()?.start;
-        if !can_combine_runs(definition.statement(), schedule) {
-            let limit = start..schedule.advance(start, MAX_SEPARATE_INTERVALS);
-            ranges = ranges
-                .into_iter()
-                .map(|range| within(range, &limit))
-                .collect();
-            ranges.retain(|range| !range.is_empty());
+        // Intervals that were missed have no results to protect.
+        let mut history = History::after_expiry(retention.repeatable_from(schedule));
+        let deletes = engine.past_deletes();
+        if !progress.is_missed {
+            history.add_log(&deletes, engine);
+            history.computed_from = schedule.interval_start(self.id.created_ns());
+            history.flaw = sources
+                .includes_target(definition)
+                .then_some(OutdatedReason::ReadsOwnResults);
         }
-        Some(RepeatRun { ranges })
+
+        for subject in subjects {
+            let written = subject
+                .tables
+                .iter()
+                .flat_map(|table| progress.points.spans_of(table));
+            let stale = written
+                .map(|times| dependent_intervals(definition, *times))
+                .chain(progress.whole)
+                .map(|times| times.intersect(limit));
+            let stale = disjoint(stale);
+            if stale.is_empty() {
+                continue;
+            }
+
+            let measurement = subject.measurement.as_deref();
+            history.backfills = decision::backfills(&ledger, measurement);
+            let stale = subtract(&stale, &history.backfilled_since(pass.cause.until_ns));
+            for (times, reason) in history.decide(
+                &stale,
+                &QueryDependence {
+                    definition,
+                    measurement,
+                },
+            ) {
+                match reason {
+                    Some(reason) => subject.refused.push((times, reason)),
+                    None => subject.allowed.push(times),
+                }
+            }
+        }
+    }
+
+    /// The first allowed intervals from `from` on that may have points, up to `size` of them, and their number.
+    fn windows(
+        &self,
+        allowed: &[TimeSpan],
+        from: i64,
+        size: i64,
+        sources: &SourceTables,
+    ) -> (Vec<TimeSpan>, i64) {
+        let schedule = &self.definition.schedule;
+        let size = if can_combine_runs(self.definition.statement(), schedule) {
+            size
+        } else {
+            size.min(MAX_SEPARATE_INTERVALS)
+        };
+
+        let mut windows = Vec::new();
+        let mut count = 0;
+        for times in allowed {
+            let next_point = |time| sources.next_time(time);
+            if count < size
+                && let Some(window) =
+                    next_step(schedule, &to_range(*times), from, next_point, size - count)
+            {
+                let is_partial = window.end <= times.last;
+                count += self.definition.interval_count(&window).max(1).cast_signed();
+                windows.push(to_span(&(self.overlap_start(window.start)..window.end)));
+                if is_partial {
+                    break;
+                }
+            }
+        }
+        (disjoint(windows), count)
+    }
+
+    fn add_refusals(&self, subject: &Subject, passed: TimeSpan, end: &mut StepEnd) {
+        for (times, reason) in &subject.refused {
+            let times = times.intersect(passed);
+            if !times.is_empty() {
+                let definition = self.definition_for(&[subject]);
+                let outdated = outdated(
+                    &definition,
+                    times,
+                    subject.measurement.clone(),
+                    *reason,
+                    self.engine,
+                );
+                end.findings.push(Finding::Outdated(outdated));
+                end.outdated_results.merge(&result_times(
+                    &definition,
+                    &[to_range(times)],
+                    self.engine,
+                ));
+            }
+        }
+    }
+
+    /// Subjects whose times are equal share their statements.
+    fn parts(&self, subjects: Vec<Subject>, windows: &[TimeSpan]) -> Vec<StepPart> {
+        let mut by_times: BTreeMap<Vec<TimeSpan>, Vec<&Subject>> = BTreeMap::new();
+        for subject in &subjects {
+            let times = disjoint(intersect(&subject.allowed, windows));
+            if !times.is_empty() {
+                by_times.entry(times).or_default().push(subject);
+            }
+        }
+
+        let part = |(times, own): (Vec<TimeSpan>, Vec<&Subject>)| {
+            if own.len() == subjects.len() {
+                return StepPart {
+                    definition: self.definition.clone(),
+                    measurements: vec![None],
+                    times,
+                };
+            }
+            StepPart {
+                definition: self.definition_for(&own),
+                measurements: own
+                    .iter()
+                    .map(|subject| subject.measurement.clone())
+                    .collect(),
+                times,
+            }
+        };
+        by_times.into_iter().map(part).collect()
+    }
+
+    fn definition_for(&self, subjects: &[&Subject]) -> QueryDefinition {
+        if !self.definition.keeps_measurements_apart() {
+            return self.definition.clone();
+        }
+        self.definition
+            .with_sources(subjects.iter().flat_map(|subject| &subject.tables))
     }
 }
 
-impl RepeatRun {
-    /// The end of the last interval.
-    pub fn end(&self) -> i64 {
-        self.ranges.last().map_or(i64::MAX, |range| range.end)
+/// An entry of the ledger, which ends when the last point of its intervals expires.
+pub fn outdated(
+    definition: &QueryDefinition,
+    times: TimeSpan,
+    measurement: Option<String>,
+    reason: OutdatedReason,
+    engine: &Engine,
+) -> Outdated {
+    let duration_ns = SourceRetention::new(definition, engine).duration_ns;
+    Outdated {
+        times,
+        measurement,
+        reason,
+        error: None,
+        until_ns: times.last.saturating_add(duration_ns),
     }
+}
 
+impl StepPart {
+    fn ranges(&self) -> Vec<Range<i64>> {
+        self.times.iter().copied().map(to_range).collect()
+    }
+}
+
+impl RepeatStep {
     /// The batches of statements, which are those of a backfill.
     ///
     /// # Errors
     /// When the query is invalid, or only a file can tell a type and cannot be read.
-    pub fn batches(
-        &self,
-        definition: &QueryDefinition,
-        engine: &Engine,
-    ) -> Result<Vec<Vec<SelectStatement>>, QueryError> {
-        let schedule = &definition.schedule;
-        let sources = SourceTables::new(definition, engine);
-
+    pub fn batches(&self, engine: &Engine) -> Result<Vec<Vec<SelectStatement>>, QueryError> {
         let mut batches = Vec::new();
-        for times in &self.ranges {
-            let runs = if can_combine_runs(definition.statement(), schedule) {
-                vec![times.clone()]
-            } else {
-                scheduled_runs(schedule, times)
-            };
-            let parts = sources.split_by_types(schedule, times.clone(), engine)?;
-            batches.extend(build_batches(definition, &runs, &parts, engine.now_ns())?);
+        for part in &self.parts {
+            let definition = &part.definition;
+            let schedule = &definition.schedule;
+            let sources = SourceTables::new(definition, engine);
+            for times in part.ranges() {
+                let runs = if can_combine_runs(definition.statement(), schedule) {
+                    vec![times.clone()]
+                } else {
+                    scheduled_runs(schedule, &times)
+                };
+                let typed = sources.split_by_types(schedule, times, engine)?;
+                batches.extend(build_batches(definition, &runs, &typed, engine.now_ns())?);
+            }
         }
         Ok(batches)
     }
 
     pub fn earlier_results(&self, definition: &QueryDefinition, engine: &Engine) -> EarlierResults {
+        if self.is_missed {
+            return RepeatedTimes::default().into();
+        }
+
         let retention = SourceRetention::new(definition, engine);
         let repeated_times = if retention.endangers_totals(&definition.schedule) {
-            RepeatedTimes::new(self.ranges.clone())
+            let times = disjoint(self.parts.iter().flat_map(|part| part.times.clone()));
+            RepeatedTimes::new(times.into_iter().map(to_range).collect::<Vec<_>>())
         } else {
             RepeatedTimes::default()
         };
@@ -146,6 +355,29 @@ impl RepeatRun {
             repeated_times,
             replaced_selection: is_replaced.then(|| selection_origin(definition, engine)),
         }
+    }
+
+    /// What the step has done, if its statements have ended with `failure`.
+    pub fn end(mut self, failure: Option<(OutdatedReason, &str)>, engine: &Engine) -> StepEnd {
+        for part in &self.parts {
+            let results = result_times(&part.definition, &part.ranges(), engine);
+            self.end.results.merge(&results);
+
+            for (measurement, times) in part
+                .measurements
+                .iter()
+                .flat_map(|name| part.times.iter().map(move |times| (name.clone(), *times)))
+            {
+                self.end.findings.push(match failure {
+                    None => Finding::Computed(times, measurement),
+                    Some((reason, error)) => Finding::Outdated(Outdated {
+                        error: Some(error.to_string()),
+                        ..outdated(&part.definition, times, measurement, reason, engine)
+                    }),
+                });
+            }
+        }
+        self.end
     }
 }
 
@@ -173,134 +405,4 @@ fn shares_results(definition: &QueryDefinition, engine: &Engine) -> bool {
     let mut writers = target_writers(definition, engine);
     writers.retain(|query| query.statement().fields.iter().any(may_be_own));
     writers.len() > 1
-}
-
-fn within(range: Range<i64>, limit: &Range<i64>) -> Range<i64> {
-    range.start.max(limit.start)..range.end.min(limit.end)
-}
-
-fn reading_delay_ns(schedule: &Schedule) -> i64 {
-    schedule.following.map_or(0, |_| READING_DELAY_NS)
-}
-
-/// The intervals whose statements must run again if the points in `times` change.
-fn dependent_intervals(definition: &QueryDefinition, times: TimeSpan) -> Range<i64> {
-    let schedule = &definition.schedule;
-    // The bounds of a delete without a time range have no interval.
-    let first = times.first.max(i64::MIN / 2);
-    let last = times.last.min(i64::MAX / 2);
-
-    let start = schedule.interval_start(first - reading_delay_ns(schedule));
-    if schedule.following.is_some() {
-        // The next change of a meter is counted from this reading, however much later it comes.
-        return start..i64::MAX;
-    }
-    if schedule.covers_earlier_intervals() && !can_combine_runs(definition.statement(), schedule) {
-        // Each run overwrites a part of the one before with other values, so all later ones must follow.
-        return schedule.covered_start(start)..i64::MAX;
-    }
-
-    let later_intervals = schedule.previous_intervals + u32::from(definition.has_subquery());
-    start..(0..=later_intervals).fold(last, |time, _| schedule.interval_end(time))
-}
-
-/// The intervals within `allowed` that depend on the `written` times, without those that have lost points since their run.
-fn ranges_to_repeat(
-    definition: &QueryDefinition,
-    written: impl Iterator<Item = TimeSpan>,
-    deletes: &[PastDelete],
-    allowed: &Range<i64>,
-) -> Vec<Range<i64>> {
-    let schedule = &definition.schedule;
-    let changed = written.map(|times| within(dependent_intervals(definition, times), allowed));
-    let damaged = deletes.iter().map(|delete| {
-        let finished = allowed.start..schedule.interval_start(delete.at_ns);
-        within(dependent_intervals(definition, delete.times), &finished)
-    });
-
-    let holes = disjoint_spans(damaged);
-    disjoint_spans(changed)
-        .into_iter()
-        .flat_map(|span| span.subtract(&holes))
-        .map(|span| span.first..span.last + 1)
-        .collect()
-}
-
-fn disjoint_spans(ranges: impl Iterator<Item = Range<i64>>) -> Vec<TimeSpan> {
-    let mut spans: Vec<TimeSpan> = ranges
-        .filter(|range| !range.is_empty())
-        .map(|range| TimeSpan::new(range.start, range.end - 1))
-        .collect();
-    spans.sort_unstable();
-    spans.dedup_by(|later, earlier| {
-        let is_joined = later.first <= earlier.last + 1;
-        if is_joined {
-            *earlier = earlier.hull(*later);
-        }
-        is_joined
-    });
-    spans
-}
-
-/// Returns true if a delete may have taken points from a source. Stored queries name the database and the policy.
-fn concerns(delete: &PastDelete, source: &Measurement) -> bool {
-    let database = source.database.as_deref().unwrap_or_default();
-    let policy = source.retention_policy.as_deref().unwrap_or_default();
-    match &source.name {
-        MeasurementName::Name(name) => delete.concerns(database, policy, Some(name)),
-        MeasurementName::Regex(pattern) => {
-            let is_match =
-                |name: &String| compile_regex(pattern).is_ok_and(|pattern| pattern.is_match(name));
-            delete.concerns(database, policy, None)
-                && delete.measurement.as_ref().is_none_or(is_match)
-        }
-        MeasurementName::BackReference => false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const SECOND: i64 = 1_000_000_000;
-
-    /// The seconds that a query of ten-second intervals repeats for points at 25 and 60, if it has run until 100. A delete is
-    /// the second of its point, and that at which it took place.
-    fn repeated(select: &str, deletes: &[(i64, i64)]) -> Vec<(i64, i64)> {
-        let text = format!(
-            "CREATE CONTINUOUS QUERY c ON d BEGIN SELECT {select} INTO o FROM m GROUP BY time(10s) END"
-        );
-        let definition = QueryDefinition::parse(&text, 0).unwrap().unwrap();
-        let instant = |second: i64| TimeSpan::new(second * SECOND, second * SECOND);
-        let delete = |(second, at): &(i64, i64)| PastDelete {
-            database: "d".into(),
-            policy: None,
-            measurement: None,
-            times: instant(*second),
-            at_ns: at * SECOND,
-        };
-        let deletes: Vec<_> = deletes.iter().map(delete).collect();
-
-        let written = [25, 60].into_iter().map(instant);
-        let ranges = ranges_to_repeat(&definition, written, &deletes, &(0..100 * SECOND));
-        let seconds = |range: Range<i64>| (range.start / SECOND, range.end / SECOND);
-        ranges.into_iter().map(seconds).collect()
-    }
-
-    #[test]
-    fn repeat_covers_only_the_intervals_that_depend_on_a_late_point() {
-        assert_eq!(repeated("sum(v)", &[]), [(20, 30), (60, 70)]);
-        assert_eq!(repeated("derivative(sum(v))", &[]), [(20, 40), (60, 80)]);
-        assert_eq!(repeated("increase(v)", &[]), [(20, 100)]);
-    }
-
-    #[test]
-    fn repeat_skips_an_interval_that_has_lost_points_after_its_run_but_not_before() {
-        assert_eq!(repeated("sum(v)", &[(21, 35), (61, 65)]), [(60, 70)]);
-        assert_eq!(
-            repeated("derivative(sum(v))", &[(15, 90)]),
-            [(30, 40), (60, 80)]
-        );
-        assert_eq!(repeated("increase(v)", &[(5, 55)]), [(50, 100)]);
-    }
 }

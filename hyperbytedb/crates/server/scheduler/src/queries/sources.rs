@@ -64,6 +64,14 @@ impl SourceRetention {
         schedule.following.is_some() && has_duration
     }
 
+    /// The start of the first interval that has all its points, and whose result may be replaced.
+    #[must_use]
+    pub fn repeatable_from(&self, schedule: &Schedule) -> i64 {
+        schedule
+            .first_complete_from(self.retained_since)
+            .max(self.intact_from(schedule))
+    }
+
     /// The start of the first interval whose result may be replaced. Earlier ones may have lost points before a policy was
     /// lengthened, or the points whose values held in them.
     #[must_use]
@@ -181,6 +189,13 @@ impl SourceTables {
             .iter()
             .filter_map(|table| table.next_time(time))
             .min()
+    }
+
+    /// For each table, its measurement and the earliest time at which it may have a point.
+    pub fn oldest_times(&self) -> impl Iterator<Item = (String, Option<i64>)> {
+        self.0
+            .iter()
+            .map(|table| (table.name().measurement.clone(), table.next_time(i64::MIN)))
     }
 
     /// Returns true if a field name has several types, at different times or in different tables.

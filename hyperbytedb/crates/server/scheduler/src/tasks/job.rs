@@ -1,9 +1,9 @@
 //! A task as a job. Times are in nanoseconds since 1970; a run is due `offset_ns` after the time it is scheduled for.
 //!
-//! A task has three sources of runs: its schedule, the requests of clients, and repeats for late points. Only runs of
-//! the schedule advance the stored `latest_completed_ns`. Repeats precede them, so that the result of a later run is
-//! written last. Requested runs alternate with the other two, so that neither side starves. A task
-//! that sends notifications or is an alert has no repeats. An alert looks back instead.
+//! A task has three sources of runs: its schedule, the requests of clients, and the passes through its stale ranges. Only
+//! runs of the schedule advance the stored `latest_completed_ns`. Recent repeats precede them, and old ones take the time
+//! that is left. Requested runs alternate with the others, so that neither side starves. A task that sends notifications
+//! or is an alert has no repeats. An alert looks back instead.
 //!
 //! Dependencies are known only by bucket, and many tasks read and write the same one, so cycles are normal. A run
 //! therefore waits only for the runs of its writers that were due strictly earlier, which cannot deadlock. It does not
@@ -17,32 +17,33 @@ mod next_run;
 use std::sync::Arc;
 use std::time::Duration;
 
-use services::monitor::Statistics;
 use services::statements::Footprint;
-use storage::{Engine, RequestedRun, ResourceId, Schema, Task, TaskDefinition};
-use task_script::{RunTimes, ScriptBuckets, TaskFeatures};
+use storage::{Engine, JobId, RequestedRun, ResourceId, Schema, Task, TaskDefinition};
+use task_script::{RunTimes, ScriptBuckets, TaskFeatures, VaryingColumns};
 
 use self::clock::ClockWait;
 use self::look_back::UnseenRuns;
 use super::alert::AlertMemory;
 use super::buckets::TaskBuckets;
+use super::kept_sources::KeptSources;
 use super::progress::{ScheduleLag, ScheduleProgress, was_clock_set_back};
 use super::record;
-use super::repeats::RunsToRepeat;
-use super::runner::{self, Execution, PlannedRun, RunCause, TaskToRun};
+use super::runner::{self, Execution, PlannedRun, RunCause, RunEnd, TaskToRun};
 use super::senders::SenderPermit;
 use super::service::CANCELED;
 use super::waits;
 use crate::job::{Job, JobContext, PendingWork, PlanningRound, RunAttempts, RunVerdict};
 use crate::late_points::Arrivals;
-use crate::late_writes::{Gathering, LateWrites};
+use crate::late_writes::LateWrites;
 use crate::order::TableUsage;
+use crate::stale::report::has_outdated_results;
+use crate::stale::{Lane, StaleRanges};
 use crate::table::JobTable;
 
 /// The scheduler's copy of a task, and the state of its runs.
-#[derive(Default)]
 pub struct TaskJob {
     id: u64,
+    created_ns: i64,
     /// `None` until the task has been read.
     revision: Option<TaskRevision>,
     /// `None` if the task is inactive, or its schedule is invalid.
@@ -50,6 +51,8 @@ pub struct TaskJob {
     offset_ns: i64,
     buckets: TaskBuckets,
     features: TaskFeatures,
+    varying: Arc<VaryingColumns>,
+    kept_sources: KeptSources,
     /// `None` until this node has made a run of the task's alert as the leader.
     alert: Option<AlertMemory>,
     /// A run that has sent requests, and could not be stored. Its retry only stores it.
@@ -82,12 +85,9 @@ pub struct TaskJob {
     latest_started_ns: i64,
     /// What the last run read, if it succeeded.
     footprint: Option<Footprint>,
-    /// The late writes of clients, until their repeat is due.
-    gathering: Gathering,
-    /// The points that runs may have missed, until no run is in progress. They then move to `repeating`.
-    missed: Option<RunsToRepeat>,
-    /// The runs that are being repeated. Its `after_ns` advances with each of them.
-    repeating: Option<RunsToRepeat>,
+    stale: StaleRanges,
+    /// The consecutive trials of passes that have had no results.
+    empty_trials: u32,
     /// For an alert, the runs that may have lacked points.
     unseen: UnseenRuns,
 }
@@ -103,15 +103,45 @@ struct TaskRevision {
 pub struct TaskOutcome {
     run: PlannedRun,
     started_ns: i64,
-    /// `None` if a repeat was not executed after its trial.
-    execution: Option<Execution>,
-    /// See [`TaskToRun::needless`].
-    needless: Option<Footprint>,
+    end: RunEnd,
     alert: Option<AlertMemory>,
     _permit: Option<SenderPermit>,
 }
 
 impl TaskJob {
+    fn new(id: u64) -> Self {
+        Self {
+            id,
+            created_ns: 0,
+            revision: None,
+            times: None,
+            offset_ns: 0,
+            buckets: TaskBuckets::default(),
+            features: TaskFeatures::default(),
+            varying: Arc::default(),
+            kept_sources: KeptSources::default(),
+            alert: None,
+            unsaved_sender: None,
+            sources_settled_ns: None,
+            warnings: Vec::new(),
+            progress: None,
+            shown_ns: 0,
+            behind_ns: None,
+            is_rewound: false,
+            requested: None,
+            is_failing: false,
+            is_unsaved: false,
+            was_last_run_requested: false,
+            lag: ScheduleLag::default(),
+            repeatable_after_ns: 0,
+            latest_started_ns: i64::MIN,
+            footprint: None,
+            stale: StaleRanges::new(JobId::Task(id)),
+            empty_trials: 0,
+            unseen: UnseenRuns::default(),
+        }
+    }
+
     /// Loads a new revision. A changed or reactivated script is compiled to find its buckets. If that fails, so will
     /// its runs.
     fn load_revision(&mut self, task: &Task, now_ns: i64) {
@@ -121,6 +151,7 @@ impl TaskJob {
         if !has_same_runs {
             self.repeatable_after_ns = task.updated_ns.unwrap_or(task.created_ns);
             self.features = TaskFeatures::find(&new.flux);
+            self.varying = Arc::new(VaryingColumns::find(&new.flux));
             let buckets = ScriptBuckets::find(&new.flux, now_ns).unwrap_or_default();
             self.buckets = TaskBuckets::new(&buckets, self.features.alerts);
             (self.footprint, self.lag) = Default::default();
@@ -130,6 +161,7 @@ impl TaskJob {
             definition: Arc::new(new.clone()),
         });
         self.times = task_script::run_times(task).ok().flatten();
+        self.created_ns = task.created_ns;
         self.offset_ns = new.offset_ns;
         self.progress = None;
     }
@@ -180,11 +212,7 @@ impl Job for TaskJob {
     }
 
     fn load(id: &u64) -> Result<Self, String> {
-        Ok(Self {
-            id: *id,
-            latest_started_ns: i64::MIN,
-            ..Self::default()
-        })
+        Ok(Self::new(*id))
     }
 
     fn refresh(
@@ -240,10 +268,10 @@ impl Job for TaskJob {
     fn pending(&mut self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> PendingWork {
         self.limit_look_back(round);
         if attempts.running_since_ns.is_none() {
-            self.update_repeats(round);
+            self.update_passes(round);
         }
         let next_ns = self
-            .next_repeat_ns(round)
+            .next_repeat_ns(Lane::Recent, round)
             .or_else(|| self.progress?.next_ns);
         let due_ns = next_ns.map(|ns| self.due_ns(ns));
         // A reader waits only for the results that it would have seen if both tasks had been on time.
@@ -263,7 +291,7 @@ impl Job for TaskJob {
     fn coordinate(jobs: &mut JobTable<Self>, round: &PlanningRound<'_>) {
         let entries = || jobs.entries.iter();
         let is_active: Vec<bool> = entries().map(|entry| entry.job.times.is_some()).collect();
-        let unsettled = entries().map(|entry| entry.job.unsettled_ns(&entry.attempts, round));
+        let unsettled = entries().map(|entry| entry.job.unsettled_ns(&entry.attempts));
         let settled = waits::sources_settled_ns(
             &jobs.order,
             &is_active,
@@ -290,13 +318,15 @@ impl Job for TaskJob {
     ) -> Option<PlannedRun> {
         let is_backing_off = attempts.is_backing_off();
         let first_ns = self
-            .next_repeat_ns(round)
+            .next_repeat_ns(Lane::Recent, round)
             .or_else(|| self.progress?.next_ns);
         let is_unblocked =
             first_ns.is_some_and(|ns| wait_from_ns.is_none_or(|from_ns| self.due_ns(ns) < from_ns));
         let scheduled = (is_unblocked && !is_backing_off)
             .then(|| self.next_run(round))
             .flatten();
+        let scheduled =
+            scheduled.or_else(|| self.next_step(Lane::Old, round).filter(|_| !is_backing_off));
         let requested = self.requested.clone().filter(|request| {
             let is_ready = request.requested_ns <= round.ready_ns
                 || was_clock_set_back(request.requested_ns, round.now_ns);
@@ -332,6 +362,12 @@ impl Job for TaskJob {
             None
         };
 
+        if matches!(run.cause, RunCause::Schedule { skipped: 1.. })
+            && !self.add_missed(run.scheduled_for_ns, &context)
+        {
+            return None;
+        }
+
         let now_ns = context.engine.now_ns();
         self.was_last_run_requested = matches!(run.cause, RunCause::Request(_));
         if let RunCause::Schedule { skipped } = run.cause {
@@ -355,18 +391,20 @@ impl Job for TaskJob {
             alert,
             look_back_from_ns: self.begin_look_back(&run),
             next_due_ns: self.next_due_ns(run.scheduled_for_ns),
-            needless: None,
+            reads_expired: matches!(run.cause, RunCause::Schedule { .. })
+                && context
+                    .engine
+                    .with_schema(|schema| !self.kept_sources.needs(schema).is_empty()),
         };
         Some(async move {
             if let Some(outcome) = unsaved {
                 return outcome;
             }
-            let execution = runner::run(&mut task, &run, lateness, &context).await;
+            let end = runner::run(&mut task, &run, lateness, &context).await;
             TaskOutcome {
                 run,
                 started_ns: now_ns,
-                execution,
-                needless: task.needless,
+                end,
                 alert: task.alert,
                 _permit: permit,
             }
@@ -378,26 +416,26 @@ impl Job for TaskJob {
         TaskOutcome {
             run,
             started_ns,
-            execution,
-            needless,
+            end,
             alert,
             _permit,
         }: TaskOutcome,
         attempts: &RunAttempts,
         context: &JobContext,
     ) -> RunVerdict {
-        let due_ns = self.due_ns(run.scheduled_for_ns);
-        let is_retried = execution.as_ref().is_some_and(Execution::may_succeed_later);
-        if matches!(run.cause, RunCause::LatePoints { .. }) && !is_retried {
-            self.pass_repeat(due_ns, needless);
-        }
+        let mut execution = match end {
+            RunEnd::Executed(execution) => *execution,
+            RunEnd::Tried(verdict, trial) => {
+                if let RunCause::Repeat(step) = &run.cause {
+                    self.pass_trial(step, &verdict, *trial, context);
+                }
+                return RunVerdict::Inconclusive;
+            }
+        };
 
         // The look back may be what makes the run fail, so it gets only one more attempt.
+        let is_retried = execution.may_succeed_later();
         self.unseen.end_run(!is_retried || attempts.failures > 0);
-
-        let Some(mut execution) = execution else {
-            return RunVerdict::Advance;
-        };
 
         let is_alert = alert.is_some() || self.features.alerts;
         if alert.is_some() {
@@ -416,8 +454,8 @@ impl Job for TaskJob {
             report,
             context,
         );
-        let mut footprint = std::mem::take(&mut execution.footprint);
-        self.report_results(&run, std::mem::take(&mut footprint.writes), context);
+        self.report_results(&run, &execution, context);
+        let footprint = std::mem::take(&mut execution.footprint);
         if matches!(run.cause, RunCause::Schedule { .. }) {
             self.log_new_warnings(&execution);
         }
@@ -434,8 +472,7 @@ impl Job for TaskJob {
             self.unsaved_sender = Some(TaskOutcome {
                 run,
                 started_ns,
-                execution: Some(execution),
-                needless: None,
+                end: RunEnd::Executed(Box::new(execution)),
                 // Later runs may change it before the retry.
                 alert: None,
                 _permit: None,
@@ -444,7 +481,7 @@ impl Job for TaskJob {
         }
         match run.cause {
             _ if self.is_unsaved => RunVerdict::Retry,
-            RunCause::Request(_) => RunVerdict::Inconclusive,
+            RunCause::Request(_) | RunCause::Repeat(_) => RunVerdict::Inconclusive,
             _ if is_retried => RunVerdict::Retry,
             _ => RunVerdict::Advance,
         }
@@ -455,11 +492,17 @@ impl Job for TaskJob {
     }
 
     fn add_late_writes(&self, all: &mut LateWrites) {
-        let repeated = self.repeating.as_ref().map(|runs| &runs.writes);
-        for writes in self.gathering.writes().into_iter().chain(repeated) {
-            all.merge(writes);
-        }
+        self.stale.add_unsettled(all);
         all.times.merge(self.unseen.writes());
+    }
+
+    fn keep_sources(jobs: &mut JobTable<Self>, engine: &Engine) {
+        let mut needs = Vec::new();
+        for job in jobs.entries.iter_mut().map(|entry| &mut entry.job) {
+            job.kept_sources.refresh(job.id, engine);
+            needs.extend(engine.with_schema(|schema| job.kept_sources.needs(schema)));
+        }
+        engine.keep_for_first_runs(Self::NAME, &needs);
     }
 
     fn missed_since(&self, arrivals: &Arrivals, _engine: &Engine) -> Option<i64> {
@@ -473,31 +516,32 @@ impl Job for TaskJob {
         missed.map(|(_, arrival)| arrival.written_ns).min()
     }
 
-    fn rewind(&mut self, after_ns: i64, arrivals: Option<&Arrivals>) {
-        if self.features.alerts {
-            return self.unseen.add(after_ns);
-        }
-
-        RunsToRepeat::new(after_ns, arrivals.cloned(), LateWrites::default())
-            .add_to(&mut self.missed);
+    fn rewind(&mut self, written_ns: i64, arrivals: Option<&Arrivals>) {
+        self.add_arrivals(written_ns, arrivals);
     }
 
     fn repeat_from_ns(&self) -> Option<i64> {
-        self.missed
-            .iter()
-            .chain(&self.repeating)
-            .map(|repeating| repeating.after_ns)
+        self.stale
+            .recent_since_ns()
+            .into_iter()
             .chain(self.unseen.earliest_ns())
             .min()
     }
 
     fn step_down(&mut self) {
-        (self.missed, self.repeating, self.footprint, self.lag) = Default::default();
+        (self.footprint, self.lag, self.unseen) = Default::default();
         (self.alert, self.progress) = (None, None);
-        (self.unseen, self.gathering) = Default::default();
+        self.stale.step_down();
     }
 
-    fn report(jobs: &JobTable<Self>, lag_ns: Option<u64>, statistics: &Statistics) {
+    fn report(jobs: &JobTable<Self>, lag_ns: Option<u64>, context: &JobContext) {
+        let statistics = &context.statistics;
+        let outdated = jobs
+            .entries
+            .iter()
+            .filter(|entry| has_outdated_results(entry.job.stale.job(), &context.engine));
+        statistics.tasks.outdated.set(outdated.count() as u64);
+
         let failing = jobs
             .entries
             .iter()

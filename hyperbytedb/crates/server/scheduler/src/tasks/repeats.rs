@@ -1,110 +1,180 @@
-//! Which runs of a task are repeated for late points. Times are in nanoseconds since 1970.
+//! Decides about one step of a task's pass, which is one run. A task's own times are the scheduled times of its runs.
 //!
 //! A script does not state its ranges, so the runs are tried one by one, from the first that can have missed a point.
 //! Ranges move forward with `now()`. Once a run has no use for the late points, the search therefore leaps to the next of
 //! them.
 //!
-//! Several runs may write the same point, such as today's total. A run is therefore also repeated if the repeat of an
-//! earlier one has overwritten its results, and the newest run is always tried.
+//! Several runs may write the same point, such as today's total, and the newest of them must have the last word. A repeat
+//! therefore leaves out the points that the next run writes too. A later run is repeated if the pass has overwritten its
+//! results all the same, and the newest run is always tried.
+
+use std::sync::Arc;
 
 use services::statements::Footprint;
-use storage::{Engine, TableName, TimeSpan, WrittenTimes};
+use storage::{Engine, OutdatedReason, PassProgress, PastDelete, TimeSpan};
+use task_script::VaryingColumns;
 
-use crate::late_points::{self, Arrivals};
-use crate::late_writes::LateWrites;
+use crate::stale::Lane;
+use crate::stale::decision::{Dependence, History};
 
-/// The runs that were due after `after_ns` may have missed points.
-#[derive(Clone)]
-pub struct RunsToRepeat {
-    pub after_ns: i64,
-    /// The points that other members have delivered late; any points for `None`.
-    pub arrivals: Option<Arrivals>,
-    pub writes: LateWrites,
-    /// What the repeats have written so far.
-    pub overwritten: WrittenTimes,
+/// A run of a pass. Times are scheduled times, in nanoseconds since 1970.
+pub struct TaskStep {
+    pub lane: Lane,
+    pub progress: PassProgress,
+    pub has_arrivals: bool,
+    pub run_ns: i64,
+    /// The run after this one, if that has been made.
+    pub next_ns: Option<i64>,
+    pub newest_ns: i64,
+    pub offset_ns: i64,
+    /// The runs up to this time had another script, or were not made.
+    pub repeatable_after_ns: i64,
+    /// `None` for a check, which may add a second status.
+    pub varying: Option<Arc<VaryingColumns>>,
+    /// False once the search for a run that shares a point with the repeats has taken too long.
+    pub tries_empty_runs: bool,
 }
 
-impl RunsToRepeat {
-    pub fn new(after_ns: i64, arrivals: Option<Arrivals>, writes: LateWrites) -> Self {
-        Self {
-            after_ns,
-            arrivals,
-            writes,
-            overwritten: WrittenTimes::default(),
-        }
+pub enum StepVerdict {
+    /// The runs up to this time need no repeat.
+    Needless(i64),
+    /// The runs up to this time keep their results.
+    Refused(i64, OutdatedReason),
+    Repeat,
+}
+
+struct RunDependence<'a> {
+    step: &'a TaskStep,
+    run: &'a Footprint,
+}
+
+impl Dependence for RunDependence<'_> {
+    /// A delete that only a later run would notice counts too, because that run could not restore a point that both write.
+    fn reading(&self, delete: &PastDelete) -> Option<TimeSpan> {
+        let read_from_ns = self.run.read_from_ns()?;
+        let last_ns = delete
+            .times
+            .last
+            .saturating_add(self.step.run_ns.saturating_sub(read_from_ns));
+        self.run
+            .is_at_or_before(delete)
+            .then(|| TimeSpan::new(i64::MIN, last_ns))
     }
 
-    /// Merges these runs into `runs`, so that it covers both.
-    pub fn add_to(self, runs: &mut Option<Self>) {
-        let Some(runs) = runs else {
-            *runs = Some(self);
-            return;
-        };
-        runs.after_ns = runs.after_ns.min(self.after_ns);
-        runs.writes.merge(&self.writes);
-        match (&mut runs.arrivals, &self.arrivals) {
-            (Some(all), Some(arrivals)) => late_points::merge(all, arrivals),
-            (all, _) => *all = None,
-        }
+    fn writing(&self, delete: &PastDelete) -> Option<TimeSpan> {
+        let is_written = self.run.writes.iter().any(|(table, times)| {
+            delete.concerns(&table.database, &table.policy, Some(&table.measurement))
+                && times.overlaps(delete.times)
+        });
+        is_written.then(|| TimeSpan::new(self.step.run_ns, self.step.run_ns))
     }
 
-    /// Returns true if the cause is not only the writes of clients.
-    pub fn has_arrivals(&self) -> bool {
-        (self.arrivals.as_ref()).is_none_or(|arrivals| !arrivals.is_empty())
-    }
-
-    fn late_times(&self) -> impl Iterator<Item = (&TableName, TimeSpan)> {
-        let arrivals = self.arrivals.iter().flatten();
-        let written = self.writes.times.tables();
-        arrivals
-            .map(|(table, arrival)| (table.as_ref(), arrival.times))
-            .chain(written.flat_map(|(table, spans)| spans.iter().map(move |span| (table, *span))))
-    }
-
-    /// Returns true if a run reads some of the late points, or an earlier repeat has overwritten its results.
-    pub fn concerns(&self, run: &Footprint) -> bool {
-        let is_read = |(table, late)| run.read_times(table).any(|times| times.overlaps(late));
-        let is_overwritten = |(table, times): (&TableName, &TimeSpan)| {
-            let spans = self.overwritten.spans_of(table);
-            spans.iter().any(|span| span.overlaps(*times))
-        };
-        self.arrivals.is_none() && run.has_reads()
-            || self.late_times().any(is_read)
-            || run.writes.iter().any(is_overwritten)
-    }
-
-    /// The `now()` after which the search goes on, once it has come to a run that it does not concern. `newest_ns` is that of
-    /// the newest run.
-    pub fn leap_ns(&self, run: &Footprint, newest_ns: i64) -> i64 {
-        let Some(read_from_ns) = run.read_from_ns().filter(|_| self.arrivals.is_some()) else {
-            return i64::MIN;
-        };
-
-        let end_ns = if self.overwritten.is_empty() {
-            newest_ns
-        } else if run.writes.is_empty() {
-            // A run without results does not show whether the next one shares a point with the repeats.
-            return i64::MIN;
-        } else {
-            newest_ns.saturating_sub(1)
-        };
-        self.late_times()
-            .filter(|(_, times)| times.last >= read_from_ns)
-            .fold(end_ns, |next_ns, (_, times)| next_ns.min(times.first))
+    fn last_due_before(&self, time_ns: i64) -> i64 {
+        time_ns
+            .saturating_sub(self.step.offset_ns)
+            .saturating_sub(1)
     }
 }
 
-/// Returns true if a run can be repeated without harm. One that reads its own results would apply itself twice. One whose
-/// sources have expired, or lost points to a delete, would replace a complete result with a partial one.
-///
-/// A delete that only a later run would notice counts too, because that run could not restore a point that both write.
-pub fn is_safe_to_repeat(run: &Footprint, due_ns: i64, engine: &Engine) -> bool {
-    let now_ns = engine.now_ns();
-    let has_lost_points = || {
+impl TaskStep {
+    /// Judges the step by the footprint of its trial.
+    pub fn judge(&self, run: &Footprint, engine: &Engine) -> StepVerdict {
+        let Some(stale_until_ns) = self.stale_until_ns(run, engine) else {
+            return StepVerdict::Needless(self.leap_ns(run, engine).max(self.run_ns));
+        };
+
+        let expired_ns =
+            engine.with_schema(|schema| run.expired_length_ns(schema, engine.now_ns()));
         let deletes = engine.past_deletes();
-        (deletes.iter()).any(|delete| delete.at_ns > due_ns && run.is_at_or_before(delete))
-    };
-    !run.reads_its_results()
-        && !engine.with_schema(|schema| run.reads_expired_points(schema, now_ns))
-        && !has_lost_points()
+        let mut history = History::after_expiry(self.run_ns.saturating_add(expired_ns));
+        history.add_log(&deletes, engine);
+        history.computed_from = self.repeatable_after_ns.saturating_add(1);
+        history.flaw = self.flaw(run);
+
+        let stale = TimeSpan::new(
+            self.run_ns,
+            stale_until_ns.min(self.newest_ns).max(self.run_ns),
+        );
+        match history
+            .decide(&[stale], &RunDependence { step: self, run })
+            .first()
+        {
+            Some((times, Some(reason))) => StepVerdict::Refused(times.last, *reason),
+            _ => StepVerdict::Repeat,
+        }
+    }
+
+    fn flaw(&self, run: &Footprint) -> Option<OutdatedReason> {
+        if run.reads_its_results() {
+            return Some(OutdatedReason::ReadsOwnResults);
+        }
+
+        let has_results = !self.progress.is_missed;
+        let varies = |varying: &Arc<VaryingColumns>| {
+            varying.may_move_points(run.tag_keys.iter().map(|key| &**key))
+        };
+        (has_results && self.varying.as_ref().is_some_and(varies))
+            .then_some(OutdatedReason::WouldNotOverwrite)
+    }
+
+    /// A time up to which all runs are stale; `None` if this one is not.
+    fn stale_until_ns(&self, run: &Footprint, engine: &Engine) -> Option<i64> {
+        let progress = &self.progress;
+        let has_sources = if progress.is_missed {
+            run.has_points(engine)
+        } else {
+            run.read_from_ns().is_some()
+        };
+        let whole = progress
+            .whole
+            .filter(|times| times.contains(self.run_ns) && has_sources);
+
+        let read = progress.points.tables().flat_map(|(table, spans)| {
+            spans
+                .iter()
+                .filter(move |late| run.read_times(table).any(|times| times.overlaps(**late)))
+        });
+        let is_overwritten = run.writes.iter().any(|(table, times)| {
+            progress
+                .results
+                .spans_of(table)
+                .iter()
+                .any(|span| span.overlaps(*times))
+        });
+        let overwritten_ns = is_overwritten.then_some(self.run_ns);
+        read.chain(&whole)
+            .map(|times| times.last)
+            .chain(overwritten_ns)
+            .max()
+    }
+
+    /// The time after which the search goes on, once it has come to a run that is not stale.
+    fn leap_ns(&self, run: &Footprint, engine: &Engine) -> i64 {
+        let progress = &self.progress;
+        let Some(read_from_ns) = run.read_from_ns() else {
+            return self.newest_ns;
+        };
+
+        let next_point_ns = run.next_point_ns(engine).unwrap_or(i64::MAX);
+        let end_ns = if progress.results.is_empty() {
+            self.newest_ns
+        } else if run.writes.is_empty() && self.tries_empty_runs {
+            // A run without results does not show whether the next one shares a point with the repeats.
+            next_point_ns.min(self.newest_ns.saturating_sub(1))
+        } else {
+            self.newest_ns.saturating_sub(1)
+        };
+
+        let late = progress
+            .points
+            .spans()
+            .filter(|times| times.last >= read_from_ns);
+        let whole_ns = progress
+            .whole
+            .filter(|times| times.last > self.run_ns.max(next_point_ns))
+            .map(|times| times.first.saturating_sub(1).max(next_point_ns));
+        late.map(|times| times.first)
+            .chain(whole_ns)
+            .fold(end_ns, i64::min)
+    }
 }

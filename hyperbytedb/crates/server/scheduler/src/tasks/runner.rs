@@ -16,13 +16,13 @@ use flux::{AlertOutcome, RunningTask};
 use parking_lot::Mutex;
 use query::error::QueryError;
 use services::statements::{
-    Deliveries, FluxError, FluxScript, Footprint, Notifier, PostError, RunKind, TaskRun,
+    Deliveries, FluxError, FluxScript, Footprint, Notifier, PointKeys, PostError, RunKind, TaskRun,
 };
 use storage::{RequestedRun, ResourceId, TaskDefinition, TaskOwner};
 
 use super::alert::AlertMemory;
 use super::notices::{Applicant, Health};
-use super::repeats::{RunsToRepeat, is_safe_to_repeat};
+use super::repeats::{StepVerdict, TaskStep};
 use super::waits::Lateness;
 use crate::job::JobContext;
 
@@ -41,15 +41,16 @@ pub struct TaskToRun {
     pub look_back_from_ns: Option<i64>,
     /// When the schedule's run after this one is due.
     pub next_due_ns: Option<i64>,
-    /// Receives the footprint of a repeat whose trial has shown that the late points do not concern it.
-    pub needless: Option<Footprint>,
+    /// True if the run also reads the expired points that were kept for it.
+    pub reads_expired: bool,
 }
 
 /// What a script is executed for.
-#[derive(PartialEq, Eq)]
 enum Purpose {
-    Run,
-    Trial,
+    /// The run stores all but these points.
+    Run(PointKeys),
+    /// With this `now()`.
+    Trial(i64),
     Notice(String),
 }
 
@@ -59,11 +60,8 @@ pub enum RunCause {
     Schedule { skipped: u64 },
     /// A client has asked for the run.
     Request(RequestedRun),
-    /// The run has been made before, when it was due at `due_ns`, and may have missed points.
-    LatePoints {
-        runs: Box<RunsToRepeat>,
-        due_ns: i64,
-    },
+    /// The run is stale: it was left out, or may have missed points.
+    Repeat(Box<TaskStep>),
 }
 
 /// A run that may start.
@@ -133,37 +131,61 @@ impl Execution {
     }
 }
 
-/// Executes a run. Returns `None` if it is a repeat for late points that its trial shows to be needless, harmful or
-/// bound to fail.
+pub enum RunEnd {
+    Executed(Box<Execution>),
+    /// A step of a pass that stores nothing, with the footprint of its trial.
+    Tried(StepVerdict, Box<Footprint>),
+}
+
+/// Makes a stale run, unless its trial shows that to be needless or harmful.
+async fn repeat(
+    task: &TaskToRun,
+    run: &PlannedRun,
+    step: &TaskStep,
+    context: &JobContext,
+) -> RunEnd {
+    let execute = |purpose| execute(task, run, purpose, Lateness::InTime, context);
+    // The first run may have been made by another node, so a trial finds out what it read and wrote.
+    let mut trial = execute(Purpose::Trial(step.run_ns)).await;
+    let points = std::mem::take(&mut trial.footprint.points);
+    let has_read = trial.result.is_ok() || trial.footprint.read_from_ns().is_some();
+    let verdict = step.judge(&trial.footprint, &context.engine);
+    if has_read && !matches!(verdict, StepVerdict::Repeat) {
+        return RunEnd::Tried(verdict, Box::new(trial.footprint));
+    }
+    if trial.result.is_err() {
+        trial.footprint.writes.clear();
+        return RunEnd::Executed(Box::new(trial));
+    }
+
+    let later_points = match step.next_ns.filter(|_| !points.is_empty()) {
+        Some(next_ns) => execute(Purpose::Trial(next_ns)).await.footprint.points,
+        None => PointKeys::default(),
+    };
+    if points.is_subset(&later_points) {
+        return RunEnd::Tried(verdict, Box::new(trial.footprint));
+    }
+    RunEnd::Executed(Box::new(execute(Purpose::Run(later_points)).await))
+}
+
 pub async fn run(
     task: &mut TaskToRun,
     run: &PlannedRun,
     lateness: Lateness,
     context: &JobContext,
-) -> Option<Execution> {
-    if let RunCause::LatePoints { runs, due_ns } = &run.cause {
-        // The first run may have been made by another node, so a trial finds out what it read and wrote.
-        let trial = execute(task, run, Purpose::Trial, lateness, context).await;
-        match trial.result {
-            Ok(()) if !runs.concerns(&trial.footprint) => {
-                task.needless = Some(trial.footprint);
-                return None;
-            }
-            Ok(()) if is_safe_to_repeat(&trial.footprint, *due_ns, &context.engine) => {}
-            Err(failure) if failure.may_succeed_later => {
-                return Some(Execution {
-                    footprint: Footprint::default(),
-                    result: Err(failure),
-                    points_written: 0,
-                    deliveries: Deliveries::default(),
-                    alert: None,
-                });
-            }
-            _ => return None,
-        }
+) -> RunEnd {
+    if let RunCause::Repeat(step) = &run.cause {
+        return repeat(task, run, step, context).await;
     }
 
-    let execution = execute(task, run, Purpose::Run, lateness, context).await;
+    let execution = execute(
+        task,
+        run,
+        Purpose::Run(PointKeys::default()),
+        lateness,
+        context,
+    )
+    .await;
     if let Some(memory) = &mut task.alert
         && let Some(outcome) = &execution.alert
     {
@@ -172,7 +194,7 @@ pub async fn run(
     if task.is_sender && matches!(run.cause, RunCause::Schedule { .. }) {
         send_due_notice(task, run, &execution, context).await;
     }
-    Some(execution)
+    RunEnd::Executed(Box::new(execution))
 }
 
 /// Tells an alert's receiver if the alert is in trouble or works again, once that is due.
@@ -240,18 +262,30 @@ async fn execute(
         kind,
     ));
 
+    let (now_ns, is_trial) = match purpose {
+        Purpose::Trial(now_ns) => (now_ns, true),
+        Purpose::Run(_) | Purpose::Notice(_) => (run.scheduled_for_ns, false),
+    };
+    let (left_out, notice) = match purpose {
+        Purpose::Run(left_out) => (left_out, None),
+        Purpose::Trial(_) => (PointKeys::default(), None),
+        Purpose::Notice(text) => (PointKeys::default(), Some(text)),
+    };
+
     let result = async {
         // The console replaces the words after the semicolon with advice of its own.
         let advice = "its owner; to run the task with your rights, send PATCH /api/v2/tasks/ID with the body {}";
         let request = TaskRun {
-            is_trial: purpose == Purpose::Trial,
-            task: running_task(task, purpose),
+            is_trial,
+            left_out,
+            reads_expired: task.reads_expired,
+            task: running_task(task, notice),
             owner: find_identity(&task.definition.owner, advice, context)?,
             requester: requester
                 .map(|requester| find_identity(requester, "its requester", context))
                 .transpose()?,
             script: FluxScript::parse(&task.definition.flux, None)?,
-            now_ns: run.scheduled_for_ns,
+            now_ns,
             timeout: context.settings.timeout,
             footprint: footprint.clone(),
             notifier: notifier.clone(),
@@ -283,7 +317,7 @@ async fn execute(
     }
 }
 
-fn running_task(task: &TaskToRun, purpose: Purpose) -> RunningTask {
+fn running_task(task: &TaskToRun, notice: Option<String>) -> RunningTask {
     let memory = task.alert.as_ref();
     RunningTask {
         id: task.id.to_string(),
@@ -292,10 +326,7 @@ fn running_task(task: &TaskToRun, purpose: Purpose) -> RunningTask {
         alert_sequence: memory.map_or(0, |memory| memory.sequence),
         is_rewound: memory.is_some_and(|memory| memory.is_rewound),
         look_back_from_ns: task.look_back_from_ns,
-        notice: match purpose {
-            Purpose::Notice(text) => Some(text),
-            Purpose::Run | Purpose::Trial => None,
-        },
+        notice,
     }
 }
 

@@ -47,6 +47,8 @@ pub struct Statistics {
     pub continuous_running: Counter,
     /// The continuous queries whose last run failed.
     pub continuous_failing: Counter,
+    /// The continuous queries that have outdated results.
+    pub continuous_outdated: Counter,
     /// The time since the end of the oldest interval that has not been computed yet, in nanoseconds.
     pub continuous_lag_ns: Counter,
     /// Intervals that were skipped because they were too old.
@@ -82,6 +84,8 @@ pub struct TaskStatistics {
     pub requests_stale: Counter,
     /// The active tasks whose last run failed.
     pub failing: Counter,
+    /// The tasks that have outdated results.
+    pub outdated: Counter,
     /// The time since the oldest unfinished run became due, in nanoseconds.
     pub lag_ns: Counter,
 }

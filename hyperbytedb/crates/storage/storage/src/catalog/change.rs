@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::database::PolicyChange;
+use crate::catalog::job_ledger::RollUpChange;
 use crate::catalog::migration::MigrationStep;
 use crate::catalog::organization::OrganizationChange;
 use crate::catalog::part::CorrectionChange;
@@ -134,6 +135,7 @@ pub enum SchemaChange {
     Correction(CorrectionChange),
     /// Makes every member remember that the cluster has required credentials.
     Secure,
+    RollUp(RollUpChange),
 }
 
 impl SchemaChange {
@@ -147,6 +149,7 @@ impl SchemaChange {
                 | SchemaChange::Stream(_)
                 | SchemaChange::Secret(_)
                 | SchemaChange::Secure
+                | SchemaChange::RollUp(_)
                 | SchemaChange::Correction(CorrectionChange::Announce | CorrectionChange::Flush)
         )
     }

@@ -54,6 +54,8 @@ pub(super) enum RecordKind {
     PastDeletes = b'D',
     RunGaps = b'J',
     TokenUses = b'I',
+    JobLedger = b'Q',
+    DeletesKnownSince = b'V',
 }
 
 impl RecordKind {

@@ -117,6 +117,21 @@ pub struct ValueRemoval {
     /// has removed its target.
     pub read_at_index: u64,
     pub tables: Vec<TableRemoval>,
+    #[serde(default)]
+    pub cause: RemovalCause,
+}
+
+/// Why values are removed, which decides what becomes of the roll-ups that have read them.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum RemovalCause {
+    /// They are renamed or moved, or the client has not said why. Roll-ups stay as they are, as after a delete.
+    #[default]
+    Move,
+    /// They are wrong, so roll-ups are computed again.
+    WrongValues,
+    /// They are results that their job has replaced. That job tells its readers itself.
+    ReplacedResults,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

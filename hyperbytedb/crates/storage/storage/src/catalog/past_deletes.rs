@@ -1,6 +1,8 @@
 //! Where and when points were deleted. A tombstone is soon discarded, but a repeated run must still know that its
 //! sources have lost points.
 
+use std::collections::BTreeSet;
+
 use points::TimeSpan;
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +12,19 @@ use crate::error::Result;
 
 const MAX_DELETES: usize = 64;
 
-/// One or more deletes, drops or removals of a correction.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DeleteKind {
+    /// Points are gone that results may still count.
+    #[default]
+    Delete,
+    /// A correction has changed or removed wrong values. Results should follow, unless they are those values.
+    Correction,
+    /// A policy was created, and may have replaced a dropped one.
+    NewPolicy,
+}
+
+/// One or more deletes, drops or steps of a correction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastDelete {
     pub database: String,
@@ -22,6 +36,11 @@ pub struct PastDelete {
     pub times: TimeSpan,
     /// When the last of them took place, in nanoseconds since 1970.
     pub at_ns: i64,
+    #[serde(default)]
+    pub kind: DeleteKind,
+    /// If whole series were deleted, the keys of the tags that selected them. Otherwise empty.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub series_tags: BTreeSet<String>,
 }
 
 impl PastDelete {
@@ -35,9 +54,15 @@ impl PastDelete {
     }
 
     fn has_scope_of(&self, other: &Self) -> bool {
-        self.database == other.database
+        self.has_kind_of(other)
             && self.policy == other.policy
             && self.measurement == other.measurement
+    }
+
+    fn has_kind_of(&self, other: &Self) -> bool {
+        self.database == other.database
+            && self.kind == other.kind
+            && self.series_tags.is_empty() == other.series_tags.is_empty()
     }
 
     /// Widens it, so that it also stands for another delete in its database.
@@ -48,6 +73,15 @@ impl PastDelete {
             .take_if(|own| Some(&*own) != other.measurement.as_ref());
         self.times = self.times.hull(other.times);
         self.at_ns = self.at_ns.max(other.at_ns);
+
+        if self.kind != other.kind {
+            self.kind = DeleteKind::Delete;
+        }
+        if self.series_tags.is_empty() || other.series_tags.is_empty() {
+            self.series_tags.clear();
+        } else {
+            self.series_tags.extend(other.series_tags.iter().cloned());
+        }
     }
 }
 
@@ -80,6 +114,7 @@ impl PastDeletes {
             })
         };
         let pair = find_pair(PastDelete::has_scope_of)
+            .or_else(|| find_pair(PastDelete::has_kind_of))
             .or_else(|| find_pair(|old, new| old.database == new.database));
         match pair {
             Some((earlier, later)) => {
@@ -98,11 +133,22 @@ impl Catalog {
             None => Ok(PastDeletes::default()),
         }
     }
+
+    pub(crate) fn deletes_known_since(&self) -> Result<Option<i64>> {
+        let value = self.kv.get(&RecordKind::DeletesKnownSince.key())?;
+        value
+            .map(|value| decode("the start of the past deletes", &value))
+            .transpose()
+    }
 }
 
 impl CatalogTransaction {
     pub(crate) fn put_past_deletes(&mut self, deletes: &PastDeletes) {
         self.put(RecordKind::PastDeletes.key(), deletes);
+    }
+
+    pub(crate) fn put_deletes_known_since(&mut self, time_ns: i64) {
+        self.put(RecordKind::DeletesKnownSince.key(), &time_ns);
     }
 }
 
@@ -121,6 +167,8 @@ mod tests {
                 measurement: Some(if number == 0 { "junk" } else { "cpu" }.into()),
                 times: TimeSpan::new(number, number),
                 at_ns: number,
+                kind: DeleteKind::Delete,
+                series_tags: BTreeSet::new(),
             });
         }
 
@@ -136,6 +184,8 @@ mod tests {
             measurement: Some(format!("m{number}")),
             times: TimeSpan::new(number, number),
             at_ns: number,
+            kind: DeleteKind::Delete,
+            series_tags: BTreeSet::new(),
         };
         let mut deletes = PastDeletes::default();
 

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::catalog::applied::{AppliedResult, LastApplied};
 use crate::catalog::database::Database;
+use crate::catalog::job_ledger::{JobId, JobLedger};
 use crate::catalog::migration::Migration;
 use crate::catalog::organization::Organization;
 use crate::catalog::record::{Tombstone, User};
@@ -25,4 +26,7 @@ pub struct SchemaSnapshot {
     pub migration: Option<Migration>,
     #[serde(default, skip_serializing_if = "Organization::is_unused")]
     pub organization: Organization,
+    /// Sorted by job.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub job_ledgers: Vec<(JobId, JobLedger)>,
 }

@@ -69,8 +69,21 @@ impl TimeSet {
 }
 
 /// The times of points, by the current name of their table. No table has an empty set.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "Vec<(TableName, TimeSet)>", into = "Vec<(TableName, TimeSet)>")]
 pub struct WrittenTimes(BTreeMap<TableName, TimeSet>);
+
+impl From<Vec<(TableName, TimeSet)>> for WrittenTimes {
+    fn from(tables: Vec<(TableName, TimeSet)>) -> Self {
+        Self(tables.into_iter().collect())
+    }
+}
+
+impl From<WrittenTimes> for Vec<(TableName, TimeSet)> {
+    fn from(times: WrittenTimes) -> Self {
+        times.0.into_iter().collect()
+    }
+}
 
 impl WrittenTimes {
     #[must_use]
@@ -121,40 +134,26 @@ impl WrittenTimes {
 }
 
 /// The writes for which runs may still have to be repeated: those in `times`, and all after `position` in the WAL.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct UnsettledWrites {
     pub position: u64,
+    #[serde(rename = "tables")]
     pub times: WrittenTimes,
-}
-
-#[derive(Serialize, Deserialize)]
-struct StoredWrites {
-    position: u64,
-    tables: Vec<(TableName, TimeSet)>,
 }
 
 impl Catalog {
     /// Returns `None` if no job has run yet.
     pub(crate) fn unsettled_writes(&self) -> Result<Option<UnsettledWrites>> {
-        let Some(value) = self.kv.get(&RecordKind::UnsettledWrites.key())? else {
-            return Ok(None);
-        };
-
-        let stored: StoredWrites = decode("the late writes", &value)?;
-        Ok(Some(UnsettledWrites {
-            position: stored.position,
-            times: WrittenTimes(stored.tables.into_iter().collect()),
-        }))
+        let value = self.kv.get(&RecordKind::UnsettledWrites.key())?;
+        value
+            .map(|value| decode("the late writes", &value))
+            .transpose()
     }
 }
 
 impl CatalogTransaction {
-    pub(crate) fn put_unsettled_writes(&mut self, writes: UnsettledWrites) {
-        let stored = StoredWrites {
-            position: writes.position,
-            tables: writes.times.0.into_iter().collect(),
-        };
-        self.put(RecordKind::UnsettledWrites.key(), &stored);
+    pub(crate) fn put_unsettled_writes(&mut self, writes: &UnsettledWrites) {
+        self.put(RecordKind::UnsettledWrites.key(), writes);
     }
 }
 

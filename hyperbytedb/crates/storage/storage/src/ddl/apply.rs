@@ -21,7 +21,7 @@ use crate::ddl::late_drops::claim_recreated_values;
 use crate::ddl::measurement::drop_measurement;
 use crate::ddl::{
     ChangeContext, backfill, continuous_query, correction, database, delete, field, migration,
-    organization, policy, rename, subscription, user,
+    organization, policy, rename, roll_up, subscription, user,
 };
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -85,6 +85,7 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
         Secret(change) => organization::change_secrets(state, context, change),
         Correction(change) => correction::apply_change(state, context, change),
         Secure => state.secured.set(),
+        RollUp(change) => roll_up::apply_change(state, context, change),
         Task { id, change } => organization::change_task(state, context, *id, change),
         CreateDatabase { name, policy } => create_database(state, context, name, policy.as_ref()),
         DropDatabase { name } => database::drop_database(state, context, name),

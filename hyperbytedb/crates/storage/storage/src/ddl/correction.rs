@@ -4,8 +4,11 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use crate::catalog::CatalogTransaction;
-use crate::catalog::part::{CorrectionChange, SeriesRemoval, TableRemoval, ValueRemoval};
+use crate::catalog::part::{
+    CorrectionChange, RemovalCause, SeriesRemoval, TableRemoval, ValueRemoval,
+};
 use crate::catalog::record::{MeasurementScope, PolicyName, SeriesPredicate, Tombstone};
+use crate::catalog::written_times::WrittenTimes;
 use crate::clock::Version;
 use crate::ddl::ChangeContext;
 use crate::ddl::delete::{request_flush, stamp_tombstone};
@@ -49,11 +52,18 @@ fn remove_values(
         transaction.put_tombstone(&database, &tombstone.tombstone);
         tombstones.push(Arc::new(tombstone));
     }
-    state.record_deletes(
-        &mut transaction,
-        &database,
-        tombstones.iter().map(Arc::as_ref),
-    );
+    match removal.cause {
+        RemovalCause::Move => {
+            let tombstones = tombstones.iter().map(Arc::as_ref);
+            state.record_deletes(&mut transaction, &database, tombstones);
+        }
+        RemovalCause::WrongValues => {
+            let values = removed_times(state, &database, removal);
+            state.record_corrected(&mut transaction, &values);
+            state.record_stale_sources(&mut transaction, &values, positions.visible);
+        }
+        RemovalCause::ReplacedResults => {}
+    }
     context.commit(state, transaction)?;
     state.flush.forbid_postponing();
 
@@ -63,6 +73,26 @@ fn remove_values(
     request_flush(state, &removal.database, false);
     state.deletes.schedule_after_removal(tombstones, tables);
     Ok(())
+}
+
+/// The times of a removal's values. `database` is a stored name.
+fn removed_times(state: &EngineState, database: &str, removal: &ValueRemoval) -> WrittenTimes {
+    let policy = PolicyName {
+        database,
+        policy: &removal.policy,
+    };
+    let schema = state.schema.read();
+    let mut times = WrittenTimes::default();
+    for removed in &removal.tables {
+        if let Some(table) = schema.find_stored_table(policy, &removed.measurement) {
+            let parts = removed.series.iter().flat_map(|series| &series.parts);
+            times.add(
+                &table.name(),
+                parts.flat_map(|part| part.spans.as_slice()).copied(),
+            );
+        }
+    }
+    times
 }
 
 fn draft_tombstones(

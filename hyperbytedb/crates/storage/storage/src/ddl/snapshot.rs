@@ -43,6 +43,7 @@ pub(crate) fn export(state: &EngineState) -> SchemaSnapshot {
         results: state.applied.results(),
         migration: schema.migration.clone(),
         organization: schema.organization.clone(),
+        job_ledgers: state.source_changes.list_ledgers(),
     }
 }
 
@@ -59,6 +60,7 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
         let plan = InstallPlan::new(state, snapshot, positions.visible)?;
         let mut transaction = CatalogTransaction::default();
         plan.write(state, snapshot, &mut transaction);
+        state.install_ledgers(&mut transaction, &snapshot.job_ledgers);
         if has_untrusted_points(state, snapshot) {
             // No delete that this node has missed can have meant the writes that it has accepted since its start.
             let purged_below = snapshot.applied.purged_below;

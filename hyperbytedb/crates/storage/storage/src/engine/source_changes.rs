@@ -1,13 +1,17 @@
 //! What the scheduler asks about the sources of its jobs, and tells the engine of them.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use points::TimeSpan;
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::database::Policy;
-use crate::catalog::past_deletes::PastDelete;
+use crate::catalog::job_ledger::{JobId, JobLedger};
+use crate::catalog::past_deletes::{DeleteKind, PastDelete};
 use crate::catalog::written_times::{UnsettledWrites, WrittenTimes};
+use crate::ddl::roll_up::store_ledger;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::table::schema::Schema;
@@ -25,6 +29,13 @@ impl Engine {
 
         let position = self.state.positions_sender.borrow().visible;
         (position, changes.take(position))
+    }
+
+    /// Returns the times of the values that corrections have changed since the last call. The caller must pass them to
+    /// [`Engine::settle_writes`] as late writes, until it has dealt with them.
+    #[must_use]
+    pub fn take_corrected(&self) -> WrittenTimes {
+        self.state.source_changes.take_corrected()
     }
 
     /// Settles the writes that were taken up to `position`, apart from `late`. That is stored if `late` has changed, or
@@ -45,11 +56,11 @@ impl Engine {
         } else {
             UnsettledWrites {
                 position,
-                times: late,
+                times: state.source_changes.with_corrected(late),
             }
         };
         let mut transaction = CatalogTransaction::default();
-        transaction.put_unsettled_writes(writes);
+        transaction.put_unsettled_writes(&writes);
         state.catalog.commit_without_sync(transaction)
     }
 
@@ -70,16 +81,42 @@ impl Engine {
                     measurement: None,
                     times: TimeSpan::ALL,
                     at_ns: policy.created.max(database.created).time_ns(),
+                    kind: DeleteKind::NewPolicy,
+                    series_tags: BTreeSet::new(),
                 }));
             }
             deletes
         })
     }
 
+    /// The time from which [`Engine::past_deletes`] is complete.
+    #[must_use]
+    pub fn deletes_known_since_ns(&self) -> i64 {
+        let since_ns = &self.state.source_changes.deletes_known_since_ns;
+        since_ns.load(Ordering::Relaxed)
+    }
+
+    /// Empty if the job has stored none.
+    #[must_use]
+    pub fn job_ledger(&self, job: &JobId) -> Arc<JobLedger> {
+        let ledgers = self.state.source_changes.ledgers.lock();
+        ledgers.get(job).cloned().unwrap_or_default()
+    }
+
+    /// Replaces a job's ledger on this node only. No later call of [`Engine::settle_writes`] is durable without it.
+    ///
+    /// # Errors
+    /// When the catalog cannot be written.
+    pub fn store_job_ledger(&self, job: &JobId, ledger: &JobLedger) -> Result<()> {
+        store_ledger(&self.state, job, ledger, |transaction| {
+            self.state.catalog.commit_without_sync(transaction)
+        })
+    }
+
     /// Keeps the expired points of each policy from a time on, for at most [`crate::MAX_KEPT_FOR_RUNS_NS`]. Only
-    /// continuous queries can read them. This replaces the previous call, and lasts until the process ends.
-    pub fn keep_for_first_runs(&self, needs: &[(Policy, i64)]) {
-        self.state.retention.keep_for_first_runs(needs);
+    /// jobs can read them. This replaces the previous call for the same kind of job, and lasts until the process ends.
+    pub fn keep_for_first_runs(&self, kind: &'static str, needs: &[(Policy, i64)]) {
+        self.state.retention.keep_for_first_runs(kind, needs);
     }
 
     /// Like [`Engine::retained_since`], but with the points that are kept for first runs. Those may be incomplete, if

@@ -31,9 +31,12 @@ pub(crate) struct RetentionState {
     /// By the id of a stream that this node does not send: its progress after a low disk has made the node give up
     /// points. It lapses when the cursor moves, since another node has then sent them.
     pub local_expiries: Mutex<HashMap<ResourceId, StreamProgress>>,
-    /// By the creation and the name of a policy, the earliest time that a continuous query has yet to read.
-    first_run_starts: Mutex<HashMap<(Version, String), i64>>,
+    /// By the kind of job.
+    first_run_starts: Mutex<HashMap<&'static str, FirstRunStarts>>,
 }
+
+/// By the creation and the name of a policy, the earliest time that a job has yet to read.
+type FirstRunStarts = HashMap<(Version, String), i64>;
 
 #[derive(Default)]
 struct ClockMonitor {
@@ -49,14 +52,14 @@ impl RetentionState {
     }
 
     /// See [`crate::Engine::keep_for_first_runs`].
-    pub fn keep_for_first_runs(&self, needs: &[(Policy, i64)]) {
+    pub fn keep_for_first_runs(&self, kind: &'static str, needs: &[(Policy, i64)]) {
         let mut starts = HashMap::new();
         for (policy, start_ns) in needs {
             let key = (policy.created, policy.name.clone());
             let earliest_ns = starts.entry(key).or_insert(*start_ns);
             *earliest_ns = (*start_ns).min(*earliest_ns);
         }
-        *self.first_run_starts.lock() = starts;
+        self.first_run_starts.lock().insert(kind, starts);
     }
 
     /// The stored progress of a stream, with what only this node has given up.
@@ -83,7 +86,8 @@ impl EngineState {
     pub fn kept_since(&self, policy: &Policy, now_ns: i64) -> i64 {
         let retained_at = |time_ns| policy.retained_since(time_ns, self.config.layout.partition_ns);
         let key = (policy.created, policy.name.clone());
-        let Some(start_ns) = self.retention.first_run_starts.lock().get(&key).copied() else {
+        let kinds = self.retention.first_run_starts.lock();
+        let Some(start_ns) = kinds.values().filter_map(|starts| starts.get(&key)).min() else {
             return retained_at(now_ns);
         };
 

@@ -4,17 +4,19 @@
 //! records a position of the WAL, and the times of the unsettled writes up to it. A start finds the later ones in the
 //! WAL, so a write adds nothing to the disk. A flush records those that it takes out of the WAL.
 
-use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 use points::TimeSpan;
+use points::calendar::DAY_NS;
 
 use super::EngineState;
 use crate::catalog::CatalogTransaction;
-use crate::catalog::past_deletes::{PastDelete, PastDeletes};
-use crate::catalog::record::MeasurementScope;
+use crate::catalog::job_ledger::{JobId, JobLedger, JobLedgers};
+use crate::catalog::past_deletes::{DeleteKind, PastDelete, PastDeletes};
+use crate::catalog::record::{MeasurementScope, PolicyName, SeriesPredicate};
 use crate::catalog::written_times::{UnsettledWrites, WrittenTimes};
 use crate::error::Result;
 use crate::table::Table;
@@ -23,6 +25,10 @@ use crate::table::tombstone::DatabaseTombstone;
 
 /// While the scheduler settles nothing, the oldest of more than this many sets of taken writes are merged.
 const MAX_TAKEN: usize = 32;
+/// A delete in more measurements is recorded as one that may concern any, so that it does not fill the log.
+const MAX_NAMED_MEASUREMENTS: usize = 16;
+/// A delete from this time on has no lower bound. `/api/v2/delete` requires one, for which clients send 1970.
+const EARLIEST_TIME_NS: i64 = 0;
 
 #[derive(Default)]
 pub(crate) struct SourceChanges {
@@ -31,6 +37,10 @@ pub(crate) struct SourceChanges {
     /// Taken before `written_tables` and [`Table::written`].
     ledger: Mutex<WriteLedger>,
     pub deletes: Mutex<PastDeletes>,
+    /// `deletes` lacks those before this time.
+    pub deletes_known_since_ns: AtomicI64,
+    /// Changed only under the `positions` lock.
+    pub ledgers: Mutex<JobLedgers>,
     /// While it is set, a write is recorded only by its bounds, which costs nothing for each row.
     pub has_no_jobs: AtomicBool,
 }
@@ -44,6 +54,8 @@ struct WriteLedger {
     taken: VecDeque<UnsettledWrites>,
     /// Those for which it has runs to repeat.
     late: WrittenTimes,
+    /// The values that corrections have changed, until the scheduler takes them. They have no position in the WAL.
+    corrected: WrittenTimes,
 }
 
 impl SourceChanges {
@@ -86,6 +98,24 @@ impl SourceChanges {
         times
     }
 
+    pub fn take_corrected(&self) -> WrittenTimes {
+        std::mem::take(&mut self.ledger.lock().corrected)
+    }
+
+    /// Adds the corrected values that the scheduler has not taken yet.
+    pub fn with_corrected(&self, mut times: WrittenTimes) -> WrittenTimes {
+        times.merge(&self.ledger.lock().corrected);
+        times
+    }
+
+    pub fn list_ledgers(&self) -> Vec<(JobId, JobLedger)> {
+        let ledgers = self.ledgers.lock();
+        ledgers
+            .iter()
+            .map(|(job, ledger)| (job.clone(), JobLedger::clone(ledger)))
+            .collect()
+    }
+
     /// Of the writes that were taken up to `position`, only `late` remain unsettled. Returns true if those have changed.
     pub fn settle(&self, position: u64, late: &WrittenTimes) -> bool {
         let mut ledger = self.ledger.lock();
@@ -100,6 +130,7 @@ impl SourceChanges {
 
         let mut times = ledger.late.clone();
         times.merge(&ledger.untaken);
+        times.merge(&ledger.corrected);
         for taken in &ledger.taken {
             times.merge(&taken.times);
         }
@@ -120,7 +151,10 @@ impl EngineState {
     /// Loads the records. Returns the position of the WAL after which the replay must record the writes.
     pub fn resume_source_changes(&self) -> Result<u64> {
         *self.source_changes.deletes.lock() = self.catalog.past_deletes()?;
-        let Some(stored) = self.catalog.unsettled_writes()? else {
+        *self.source_changes.ledgers.lock() = self.catalog.job_ledgers()?;
+        let unsettled = self.catalog.unsettled_writes()?;
+        self.resume_delete_log(unsettled.is_some())?;
+        let Some(stored) = unsettled else {
             return Ok(u64::MAX);
         };
 
@@ -128,10 +162,52 @@ impl EngineState {
         Ok(stored.position)
     }
 
+    /// A catalog that has unsettled writes but no start of its log has logged deletes since an unknown time, and its jobs
+    /// have relied on that for the last day.
+    fn resume_delete_log(&self, has_logged: bool) -> Result<()> {
+        let stored_ns = self.catalog.deletes_known_since()?;
+        let assumed_ns = self.clock.now_ns() - if has_logged { DAY_NS } else { 0 };
+        let mut transaction = CatalogTransaction::default();
+        self.begin_delete_log(&mut transaction, stored_ns.unwrap_or(assumed_ns));
+
+        // A node with a full disk must still start. The next start then takes a later time, which is safe.
+        if stored_ns.is_none()
+            && let Err(error) = self.catalog.commit_without_sync(transaction)
+        {
+            tracing::warn!(%error, "cannot record since when this node knows its deletes");
+        }
+        Ok(())
+    }
+
+    fn begin_delete_log(&self, transaction: &mut CatalogTransaction, time_ns: i64) {
+        let since_ns = &self.source_changes.deletes_known_since_ns;
+        since_ns.store(time_ns, Ordering::Relaxed);
+        transaction.put_deletes_known_since(time_ns);
+    }
+
+    /// Takes the ledgers of another node's schema. This node has skipped the changes that led to that schema, so its log
+    /// of deletes begins anew.
+    pub fn install_ledgers(
+        &self,
+        transaction: &mut CatalogTransaction,
+        new: &[(JobId, JobLedger)],
+    ) {
+        self.begin_delete_log(transaction, self.clock.now_ns());
+
+        let mut ledgers = self.source_changes.ledgers.lock();
+        for job in std::mem::take(&mut *ledgers).keys() {
+            transaction.remove_job_ledger(job);
+        }
+        for (job, ledger) in new {
+            transaction.put_job_ledger(job, ledger);
+            ledgers.insert(job.clone(), Arc::new(ledger.clone()));
+        }
+    }
+
     /// Adds the unsettled writes to the transaction of a flush. Call it under the `positions` lock.
     pub fn put_unsettled_writes(&self, transaction: &mut CatalogTransaction, visible: u64) {
         if self.schema.read().has_jobs() {
-            transaction.put_unsettled_writes(self.source_changes.unsettled(visible));
+            transaction.put_unsettled_writes(&self.source_changes.unsettled(visible));
         } else {
             // A later job repeats no run for them, and a node without a scheduler would collect them for ever.
             self.source_changes.take(visible);
@@ -156,10 +232,52 @@ impl EngineState {
         let now_ns = self.clock.now_ns();
         let new_deletes: Vec<PastDelete> = tombstones
             .into_iter()
-            .filter_map(|tombstone| describe_delete(&schema, database, tombstone, now_ns))
+            .flat_map(|tombstone| describe_delete(&schema, database, tombstone, now_ns))
             .collect();
         drop(schema);
+        self.log_deletes(transaction, new_deletes);
+    }
 
+    /// Records that a correction has changed values, which no job may replace if they are its results. Call it as
+    /// [`Self::record_deletes`].
+    pub fn record_corrected(&self, transaction: &mut CatalogTransaction, values: &WrittenTimes) {
+        let at_ns = self.clock.now_ns();
+        let schema = self.schema.read();
+        let corrections = values.tables().filter_map(|(name, spans)| {
+            let policy = PolicyName {
+                database: &name.database,
+                policy: &name.policy,
+            };
+            let stored = &schema.find_table(policy, &name.measurement)?.stored_name;
+            Some(PastDelete {
+                database: stored.database.clone(),
+                policy: Some(stored.policy.clone()),
+                measurement: Some(stored.measurement.clone()),
+                times: spans.iter().copied().reduce(TimeSpan::hull)?,
+                at_ns,
+                kind: DeleteKind::Correction,
+                series_tags: BTreeSet::new(),
+            })
+        });
+        let corrections = corrections.filter(|_| schema.has_jobs()).collect();
+        drop(schema);
+        self.log_deletes(transaction, corrections);
+    }
+
+    /// Has the jobs treat corrected values like late points. Call it under the `positions` lock.
+    pub fn record_stale_sources(
+        &self,
+        transaction: &mut CatalogTransaction,
+        values: &WrittenTimes,
+        visible: u64,
+    ) {
+        if self.schema.read().has_jobs() {
+            self.source_changes.ledger.lock().corrected.merge(values);
+            self.put_unsettled_writes(transaction, visible);
+        }
+    }
+
+    fn log_deletes(&self, transaction: &mut CatalogTransaction, new_deletes: Vec<PastDelete>) {
         if !new_deletes.is_empty() {
             let mut deletes = self.source_changes.deletes.lock();
             new_deletes.into_iter().for_each(|new| deletes.add(new));
@@ -168,34 +286,63 @@ impl EngineState {
     }
 }
 
-/// Returns `None` if the tombstone hides nothing that a finished run can have read.
+/// Returns nothing if the tombstone hides nothing that a finished run can have read.
 fn describe_delete(
     schema: &Schema,
     database: &str,
     tombstone: &DatabaseTombstone,
     now_ns: i64,
-) -> Option<PastDelete> {
+) -> Vec<PastDelete> {
     let record = &tombstone.tombstone;
     // Clients that replace their forecasts delete the future all the time.
     if record.min_time >= now_ns {
-        return None;
+        return Vec::new();
     }
 
-    let measurement = match (&record.part, &record.measurements) {
+    let mut measurements: BTreeSet<Option<String>> = match (&record.part, &record.measurements) {
         // A step of a correction has too many tombstones to search the tables for each.
-        (Some(_), MeasurementScope::One(name)) => Some(name.clone()),
-        _ => {
-            let tables = schema.affected_tables(database, tombstone);
-            let mut names = tables.iter().map(|table| &table.stored_name.measurement);
-            let name = names.next()?;
-            names.all(|other| other == name).then(|| name.clone())
-        }
+        (Some(_), MeasurementScope::One(name)) => [Some(name.clone())].into(),
+        _ => schema
+            .affected_tables(database, tombstone)
+            .iter()
+            .map(|table| Some(table.stored_name.measurement.clone()))
+            .collect(),
     };
-    Some(PastDelete {
+    if measurements.len() > MAX_NAMED_MEASUREMENTS {
+        measurements = [None].into();
+    }
+
+    let mut series_tags = BTreeSet::new();
+    let has_all_times = record.min_time <= EARLIEST_TIME_NS && record.max_time >= now_ns;
+    if has_all_times && record.part.is_none() && record.measurements.fields().is_none() {
+        add_tag_keys(&record.series, &mut series_tags);
+    }
+
+    let describe = |measurement| PastDelete {
         database: database.to_string(),
         policy: record.policy.clone(),
         measurement,
         times: TimeSpan::new(record.min_time, record.max_time),
         at_ns: now_ns,
-    })
+        kind: DeleteKind::Delete,
+        series_tags: series_tags.clone(),
+    };
+    measurements.into_iter().map(describe).collect()
+}
+
+fn add_tag_keys(series: &SeriesPredicate, keys: &mut BTreeSet<String>) {
+    match series {
+        SeriesPredicate::All => {}
+        SeriesPredicate::Equal(key, _)
+        | SeriesPredicate::NotEqual(key, _)
+        | SeriesPredicate::Match(key, _)
+        | SeriesPredicate::NotMatch(key, _) => {
+            keys.insert(key.clone());
+        }
+        SeriesPredicate::And(operands) | SeriesPredicate::Or(operands) => {
+            for operand in operands {
+                add_tag_keys(operand, keys);
+            }
+        }
+    }
 }

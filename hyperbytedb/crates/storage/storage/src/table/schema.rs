@@ -392,7 +392,8 @@ impl Schema {
     }
 
     /// Returns true if there is a continuous query or a task.
-    pub(crate) fn has_jobs(&self) -> bool {
+    #[must_use]
+    pub fn has_jobs(&self) -> bool {
         let mut databases = self.databases.values();
         !self.organization.tasks.is_empty()
             || databases.any(|database| !database.continuous_queries.is_empty())

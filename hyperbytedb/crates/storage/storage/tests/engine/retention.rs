@@ -393,7 +393,8 @@ fn points_stay_hidden_for_a_first_run_that_never_comes_and_go_after_two_days() {
     node.engine.flush().unwrap();
     let policy = |schema: &storage::Schema| schema.databases["db"].policy(Some("day")).cloned();
     let policy = node.engine.with_schema(policy).unwrap();
-    node.engine.keep_for_first_runs(&[(policy, NOON)]);
+    node.engine
+        .keep_for_first_runs("queries", &[(policy, NOON)]);
 
     node.advance(3 * DAY);
     node.engine.expire().unwrap();

@@ -77,7 +77,7 @@ impl Advice {
         }
 
         let mut lines = vec![
-            "A correction does not compute roll-ups again. Once the points have changed, do the following in this order.".to_string(),
+            "Roll-ups may not follow a correction by themselves. Once the points have changed, do the following in this order.".to_string(),
         ];
         for (target, preparation) in &self.preparations {
             lines.extend(describe_preparation(target, preparation));

@@ -26,7 +26,6 @@ fn minutely(last_run: Option<i64>) -> RunCandidate {
         },
         created: 0,
         last_run,
-        recorded_run: last_run,
         failures: 0,
         source_duration_ns: i64::MAX,
         retained_since: i64::MIN,
@@ -203,10 +202,9 @@ fn interval_that_outlasts_the_retention_is_computed_once_and_not_resampled() {
             previous_intervals,
             following: None,
         };
-        let computed_from = |last_run: i64, recorded_run: i64, now: i64| {
+        let computed_from = |last_run: i64, now: i64| {
             let query = RunCandidate {
                 schedule,
-                recorded_run: Some(recorded_run),
                 source_duration_ns: duration,
                 retained_since: (now - duration) / partition * partition,
                 ..minutely(Some(last_run))
@@ -218,19 +216,11 @@ fn interval_that_outlasts_the_retention_is_computed_once_and_not_resampled() {
         let before = end - HOUR;
         let case = format!("{schedule:?} from {start}, {duration}");
         for delay in [0, HOUR, 2 * HOUR] {
-            assert_eq!(
-                computed_from(before, before, end + delay),
-                Some(start),
-                "{case}"
-            );
+            assert_eq!(computed_from(before, end + delay), Some(start), "{case}");
         }
         // A month that has all of its own points may be computed again.
-        for last_run in [end, before].into_iter().filter(|_| duration < end - start) {
-            assert_eq!(
-                computed_from(last_run, end, end + HOUR),
-                Some(end),
-                "{case}"
-            );
+        if duration < end - start {
+            assert_eq!(computed_from(end, end + HOUR), Some(end), "{case}");
         }
     }
 }
@@ -295,13 +285,11 @@ fn run_of_totals_does_not_repeat_intervals_in_which_an_expired_value_may_have_he
     assert_eq!(planned_days(&query), [Some(95..100), Some(95..99)]);
     let without_record = RunCandidate {
         last_run: None,
-        recorded_run: None,
         ..query.clone()
     };
     let run = single_run(without_record, 100 * DAY).unwrap();
     assert_eq!(run.repeated, Some(95 * DAY..99 * DAY));
 
-    query.recorded_run = query.last_run;
     assert_eq!(planned_days(&query), [Some(92..100), None]);
 }
 

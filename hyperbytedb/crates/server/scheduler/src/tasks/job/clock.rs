@@ -87,7 +87,7 @@ mod tests {
     fn places<const N: usize>(recorded_ns: i64, rounds: [(i64, bool); N]) -> [(i64, bool); N] {
         let mut job = TaskJob {
             times: Some(RunTimes::Seconds(10)),
-            ..TaskJob::default()
+            ..TaskJob::new(1)
         };
         rounds.map(|(now_s, is_open)| {
             let wait = ClockWait {

@@ -5,50 +5,23 @@ use std::time::Duration;
 use task_script::CatchUp;
 
 use super::TaskJob;
-use crate::job::{Job, PlanningRound, RunAttempts};
+use crate::job::{PlanningRound, RunAttempts};
+use crate::stale::Lane;
 use crate::tasks::runner::{PlannedRun, RunCause};
 use crate::tasks::waits::{self, Lateness};
 
 impl TaskJob {
-    /// A request cannot be taken back, and an alert's run does nothing once a later one has stored its state.
-    pub(super) fn repeats_for_late_points(&self) -> bool {
-        !self.features.sends && !self.features.alerts
-    }
-
-    /// The scheduled time of the first run that was due after `after_ns`, and is recent enough to be repeated.
-    fn first_repeatable_ns(&self, after_ns: i64, round: &PlanningRound<'_>) -> Option<i64> {
-        if !self.repeats_for_late_points() {
-            return None;
-        }
-
-        let oldest_due_ns = round.now_ns.saturating_sub(round.catch_up_ns);
-        let after_ns = after_ns.max(oldest_due_ns).saturating_sub(self.offset_ns);
-        self.times
-            .as_ref()?
-            .after(after_ns.max(self.repeatable_after_ns))
-    }
-
-    /// The scheduled time of the next run to repeat.
-    pub(super) fn next_repeat_ns(&self, round: &PlanningRound<'_>) -> Option<i64> {
-        let next_ns = self.first_repeatable_ns(self.repeating.as_ref()?.after_ns, round)?;
-        let newest_ns = round.now_ns.saturating_sub(self.offset_ns);
-        (next_ns <= self.progress?.completed_ns.min(newest_ns)).then_some(next_ns)
-    }
-
     /// The due time of the first run that senders wait for: one to be repeated, or any unfinished one of a check.
-    pub(super) fn unsettled_ns(
-        &self,
-        attempts: &RunAttempts,
-        round: &PlanningRound<'_>,
-    ) -> Option<i64> {
+    pub(super) fn unsettled_ns(&self, attempts: &RunAttempts) -> Option<i64> {
         if attempts.is_backing_off() || self.features.sends {
             return None;
         }
 
-        let repeat_ns = self
-            .repeat_from_ns()
-            .and_then(|after_ns| self.first_repeatable_ns(after_ns, round))
-            .filter(|ns| *ns <= self.latest_started_ns);
+        let untried = self
+            .stale
+            .recent_passes()
+            .filter_map(|pass| self.first_untried_ns(pass));
+        let repeat_ns = untried.min().filter(|ns| *ns <= self.latest_started_ns);
         let check_ns = self.progress?.next_ns.filter(|_| self.features.checks);
         let first_ns = repeat_ns.into_iter().chain(check_ns).min()?;
         Some(self.due_ns(first_ns))
@@ -70,28 +43,21 @@ impl TaskJob {
         Some(ready_ns.min(round.ready_ns))
     }
 
-    /// The next run of the schedule. Repeats come first, so that a later result is written last.
+    /// The next run of the schedule. Recent repeats come first, because senders wait for them.
     pub(super) fn next_run(&self, round: &PlanningRound<'_>) -> Option<PlannedRun> {
-        let (scheduled_for_ns, cause) = if let Some(repeat_ns) = self.next_repeat_ns(round) {
-            (
-                repeat_ns,
-                RunCause::LatePoints {
-                    runs: Box::new(self.repeating.clone()?),
-                    due_ns: self.due_ns(repeat_ns),
-                },
-            )
-        } else {
-            let newest_ns = self.ready_ns(round)?.saturating_sub(self.offset_ns);
-            let CatchUp { first_ns, skipped } = self.times.as_ref()?.catch_up(
-                self.progress?.next_ns?,
-                newest_ns,
-                self.catch_up_ns(round),
-            )?;
-            (first_ns, RunCause::Schedule { skipped })
-        };
+        if let Some(repeat) = self.next_step(Lane::Recent, round) {
+            return Some(repeat);
+        }
+
+        let newest_ns = self.ready_ns(round)?.saturating_sub(self.offset_ns);
+        let CatchUp { first_ns, skipped } = self.times.as_ref()?.catch_up(
+            self.progress?.next_ns?,
+            newest_ns,
+            self.catch_up_ns(round),
+        )?;
         Some(PlannedRun {
-            scheduled_for_ns,
-            cause,
+            scheduled_for_ns: first_ns,
+            cause: RunCause::Schedule { skipped },
         })
     }
 

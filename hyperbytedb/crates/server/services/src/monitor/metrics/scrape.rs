@@ -82,12 +82,14 @@ pub(super) mod names {
     pub const CQ_SKIPPED: &str = "hyperbytedb_cq_skipped_windows_total";
     pub const CQ_RUNNING: &str = "hyperbytedb_cq_running";
     pub const CQ_FAILING: &str = "hyperbytedb_cq_failing";
+    pub const CQ_OUTDATED: &str = "hyperbytedb_cq_outdated";
     pub const CQ_LAG: &str = "hyperbytedb_cq_lag_seconds";
     pub const TASK_RUNS: &str = "hyperbytedb_task_runs_total";
     pub const TASK_ERRORS: &str = "hyperbytedb_task_errors_total";
     pub const TASK_SKIPPED: &str = "hyperbytedb_task_skipped_runs_total";
     pub const NOTIFICATIONS: &str = "hyperbytedb_notifications_total";
     pub const TASKS_FAILING: &str = "hyperbytedb_tasks_failing";
+    pub const TASKS_OUTDATED: &str = "hyperbytedb_tasks_outdated";
     pub const TASK_LAG: &str = "hyperbytedb_task_lag_seconds";
     pub const STREAM_SENT: &str = "hyperbytedb_stream_points_total";
     pub const STREAM_REFUSED: &str = "hyperbytedb_stream_refused_points_total";
@@ -230,6 +232,8 @@ fn update_counters(stats: &Statistics) {
     counter!(names::CQ_RUNS).absolute(runs);
     set_gauge(names::CQ_RUNNING, stats.continuous_running.get());
     set_gauge(names::CQ_FAILING, stats.continuous_failing.get());
+    set_gauge(names::CQ_OUTDATED, stats.continuous_outdated.get());
+    set_gauge(names::TASKS_OUTDATED, stats.tasks.outdated.get());
     gauge!(names::CQ_LAG).set(stats.continuous_lag_ns.get() as f64 / 1e9);
     set_gauge(names::TASKS_FAILING, stats.tasks.failing.get());
     gauge!(names::STREAM_LAG).set(stats.streams.lag_ns.get() as f64 / 1e9);

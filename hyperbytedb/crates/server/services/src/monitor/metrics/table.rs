@@ -547,6 +547,10 @@ const METRICS: &[Metric] = &[
         "Continuous queries whose last run failed. 0 on a node that runs none.",
     ),
     gauge(
+        names::CQ_OUTDATED,
+        "Continuous queries with [outdated results](continuous-queries.md#outdated-results).",
+    ),
+    gauge(
         names::CQ_LAG,
         "How far continuous queries are behind: the seconds since the end of the oldest uncomputed interval. 0 on a \
          node that runs no continuous queries.",
@@ -568,6 +572,10 @@ const METRICS: &[Metric] = &[
     gauge(
         names::TASKS_FAILING,
         "Active Flux tasks whose last run failed. 0 on a node that runs no tasks.",
+    ),
+    gauge(
+        names::TASKS_OUTDATED,
+        "Flux tasks with [outdated results](tasks.md#late-points).",
     ),
     gauge(
         names::TASK_LAG,

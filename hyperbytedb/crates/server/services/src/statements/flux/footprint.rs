@@ -1,10 +1,13 @@
 //! The tables and times that a run of a task has read and written. A script does not state them, since it computes its
 //! ranges, and takes the measurements that it writes from its rows.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 use flux::{MEASUREMENT, Points, Predicate, Read};
-use storage::{PastDelete, PolicyName, Schema, TableName, TimeSpan};
+use storage::{Engine, PastDelete, Policy, PolicyName, Schema, TableName, TimeSpan};
+
+use super::point_keys::PointKeys;
 
 #[derive(Debug, Default)]
 pub struct Footprint {
@@ -13,6 +16,10 @@ pub struct Footprint {
     pub writes: HashMap<TableName, TimeSpan>,
     /// The points that were stored.
     pub points_written: u64,
+    /// The keys of the tags of all points.
+    pub tag_keys: BTreeSet<Arc<str>>,
+    /// The points that a trial would have stored. Empty for other runs.
+    pub points: PointKeys,
 }
 
 #[derive(Debug)]
@@ -25,6 +32,26 @@ struct BucketRead {
 }
 
 impl BucketRead {
+    fn policy<'a>(&self, schema: &'a Schema) -> Option<&'a Policy> {
+        schema
+            .databases
+            .get(&self.database)?
+            .policy(Some(&self.policy))
+            .ok()
+    }
+
+    /// The earliest time from the start of the range on at which there may be a point, also beyond its end.
+    fn next_point_ns(&self, engine: &Engine) -> Option<i64> {
+        let tables = engine.with_schema(|schema| schema.tables(Some(&self.database)));
+        tables
+            .iter()
+            .filter(|table| {
+                table.policy() == self.policy && self.selects(&table.name().measurement)
+            })
+            .filter_map(|table| table.next_time(self.times.first))
+            .min()
+    }
+
     fn selects(&self, measurement: &str) -> bool {
         self.measurements.with_tags(|_| Some(measurement)) != Predicate::Constant(false)
     }
@@ -70,6 +97,8 @@ impl Footprint {
             else {
                 continue;
             };
+            self.tag_keys
+                .extend(points.tags.iter().map(|(key, _)| key.clone()));
             let table = TableName {
                 database: name.database.to_string(),
                 policy: name.policy.to_string(),
@@ -96,9 +125,32 @@ impl Footprint {
         self.reads.iter().map(|read| read.times.first).min()
     }
 
+    /// Returns false if the run's ranges certainly have no points.
     #[must_use]
-    pub fn has_reads(&self) -> bool {
-        !self.reads.is_empty()
+    pub fn has_points(&self, engine: &Engine) -> bool {
+        self.reads.iter().any(|read| {
+            read.next_point_ns(engine)
+                .is_some_and(|time| time <= read.times.last)
+        })
+    }
+
+    /// The earliest time at which this run or a later one may find a point.
+    #[must_use]
+    pub fn next_point_ns(&self, engine: &Engine) -> Option<i64> {
+        self.reads
+            .iter()
+            .filter_map(|read| read.next_point_ns(engine))
+            .min()
+    }
+
+    /// The shortest duration of the policies that the run reads; `i64::MAX` if no points expire.
+    #[must_use]
+    pub fn shortest_duration_ns(&self, schema: &Schema) -> i64 {
+        self.reads
+            .iter()
+            .filter_map(|read| Some(read.policy(schema)?.duration_ns))
+            .filter(|duration_ns| *duration_ns > 0)
+            .fold(i64::MAX, i64::min)
     }
 
     /// Returns true if a second run would read what the first one has written.
@@ -117,16 +169,17 @@ impl Footprint {
         })
     }
 
-    /// Returns true if a range begins so early that some of its points may have expired.
+    /// How much later the ranges would have to begin for none of their points to have expired.
     #[must_use]
-    pub fn reads_expired_points(&self, schema: &Schema, now_ns: i64) -> bool {
-        self.reads.iter().any(|read| {
-            let database = schema.databases.get(&read.database);
-            let policy = database.and_then(|database| database.policy(Some(&read.policy)).ok());
-            policy.is_none_or(|policy| {
-                let expired_before_ns = policy.expired_before_ns.unwrap_or(i64::MIN);
-                read.times.first < policy.cutoff(now_ns).max(expired_before_ns)
-            })
-        })
+    pub fn expired_length_ns(&self, schema: &Schema, now_ns: i64) -> i64 {
+        let length_ns = |read: &BucketRead| {
+            let intact_ns = read.policy(schema).map_or(i64::MAX, |policy| {
+                policy
+                    .cutoff(now_ns)
+                    .max(policy.expired_before_ns.unwrap_or(i64::MIN))
+            });
+            intact_ns.saturating_sub(read.times.first)
+        };
+        self.reads.iter().map(length_ns).fold(0, i64::max)
     }
 }

@@ -183,10 +183,8 @@ impl<'a> NodeStorage<'a> {
 }
 
 /// The bucket that a script names.
-pub(in crate::statements) fn find_bucket<'s>(
-    name: &BucketRef,
-    schema: &'s Schema,
-) -> Option<Bucket<'s>> {
+#[must_use]
+pub fn find_bucket<'s>(name: &BucketRef, schema: &'s Schema) -> Option<Bucket<'s>> {
     match name {
         BucketRef::Name(name) => schema.bucket_by_name(name),
         BucketRef::Id(id) => ResourceId::parse(id).and_then(|id| schema.bucket_by_id(id)),
@@ -311,11 +309,18 @@ impl Storage for NodeStorage<'_> {
 
     fn write(&self, bucket: &BucketRef, points: &[Points]) -> flux::Result<()> {
         let bucket = self.grant(bucket, Access::Write)?;
+        let name = bucket.policy_name();
+        let kept = self
+            .task
+            .and_then(|task| task.left_out.others(name, points));
+        let points = kept.as_deref().unwrap_or(points);
         if let Some(task) = self.task {
-            task.footprint
-                .lock()
-                .add_write(bucket.policy_name(), points);
+            let mut footprint = task.footprint.lock();
+            footprint.add_write(name, points);
             if task.is_trial {
+                footprint.points.add(name, points);
+            }
+            if task.is_trial || points.is_empty() {
                 return Ok(());
             }
         }

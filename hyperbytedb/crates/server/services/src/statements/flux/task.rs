@@ -12,7 +12,7 @@ use query::scan_budget::ScanBudget;
 use replication::Duty;
 
 use super::storage::authorize;
-use super::{Execution, FluxError, FluxScript, Footprint, Notifier};
+use super::{Execution, FluxError, FluxScript, Footprint, Notifier, PointKeys};
 use crate::statements::query_thread;
 use crate::statements::response::{ReadResponse, panic_error};
 use crate::statements::running::{RunningQueries, RunningText};
@@ -32,6 +32,10 @@ pub struct TaskRun {
     pub timeout: Option<Duration>,
     /// A trial only finds its footprint, and stores no points.
     pub is_trial: bool,
+    /// The values that the run does not store.
+    pub left_out: PointKeys,
+    /// True if it also reads the expired points that were kept for it.
+    pub reads_expired: bool,
     pub footprint: Arc<Mutex<Footprint>>,
     pub notifier: Arc<Notifier>,
     /// Set once the script's alert has a new state, even if the run fails afterwards.
@@ -90,7 +94,7 @@ fn run(running: &RunningRead<TaskRun>, service: &QueryService) -> Result<(), Flu
     let context = QueryContext {
         now_ns: task.now_ns,
         deadline: running.deadline,
-        scan_budget: Arc::new(ScanBudget::new(None)),
+        scan_budget: Arc::new(ScanBudget::new(None).with_expired(task.reads_expired)),
         ..running.context(service)
     };
     let execution = Execution {

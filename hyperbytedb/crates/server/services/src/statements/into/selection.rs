@@ -10,7 +10,7 @@ use correction_protocol::{Content, Series, Step, StepAction, Time, ValueChange};
 use points::{Table, TagSet};
 use query::error::QueryError;
 use storage::correction::{StepEffect, StepTarget};
-use storage::{PointOrder, TableName, TimeSpan};
+use storage::{PointOrder, RemovalCause, TableName, TimeSpan};
 use tokio::runtime::Handle;
 
 use super::rows::ResultPoints;
@@ -211,7 +211,9 @@ fn run_step(service: &QueryService, target: &StepTarget, step: &Step) -> Result<
         runtime.block_on(cluster.settle_below(reservation.version(), &target.database))?;
     }
 
-    let planned = reservation.plan_step(step, StepAction::Remove)?;
+    let planned = reservation
+        .plan_step(step, StepAction::Remove)?
+        .with_cause(RemovalCause::ReplacedResults);
     match (planned.effect, changer.cluster()) {
         (Some(StepEffect::Remove(removal)), Some(cluster)) => {
             runtime.block_on(cluster.remove_values(&removal, &target.database))?;

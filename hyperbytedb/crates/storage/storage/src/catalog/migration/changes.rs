@@ -72,7 +72,9 @@ impl Migration {
         author: ChangeAuthor,
     ) -> Result<Option<Migration>> {
         // Each run of a task ends with a change, which must not copy the record.
-        if matches!(change, SchemaChange::Task { .. }) && changed_resource(change).is_none() {
+        if matches!(change, SchemaChange::Task { .. } | SchemaChange::RollUp(_))
+            && changed_resource(change).is_none()
+        {
             return Ok(None);
         }
         let mut next = self.clone();

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use points::calendar::HOUR_NS;
 
-use super::LateWrites;
+use crate::late_writes::LateWrites;
 
 /// A repeat waits until no late write has come for this long, or for half a period, so that it includes all agents.
 const MAX_QUIET_NS: i64 = 30_000_000_000;
@@ -17,12 +17,38 @@ const SPARE_REPEATS: i64 = 2;
 /// even while a client with a wrong clock makes a day of them late again and again.
 const REST_FACTOR: u32 = 4;
 
+/// Allows one repeat for each pause on average.
+#[derive(Default)]
+pub struct Pace {
+    /// Each repeat advances this by a pause. It does not fall far behind the clock.
+    paused_until_ns: i64,
+}
+
+impl Pace {
+    pub fn allows(&self, pause_ns: i64, now_ns: i64) -> bool {
+        has_passed(
+            self.paused_until_ns.saturating_sub(pause_ns),
+            pause_ns,
+            now_ns,
+        )
+    }
+
+    pub fn take(&mut self, pause_ns: i64, now_ns: i64) {
+        let earliest_ns = now_ns.saturating_sub(SPARE_REPEATS * pause_ns);
+        self.paused_until_ns = self.paused_until_ns.clamp(earliest_ns, now_ns) + pause_ns;
+    }
+}
+
+/// A start in the future means that the clock was set back, which must not hold up a repeat.
+fn has_passed(start_ns: i64, length_ns: i64, now_ns: i64) -> bool {
+    !(start_ns..start_ns.saturating_add(length_ns)).contains(&now_ns)
+}
+
 /// The late writes that wait for their repeat.
 #[derive(Default)]
 pub struct Gathering {
     waiting: Option<Waiting>,
-    /// Each repeat advances this by a pause. It does not fall far behind the clock.
-    paused_until_ns: i64,
+    pace: Pace,
     began: Option<Instant>,
     rests_until: Option<Instant>,
 }
@@ -52,26 +78,22 @@ impl Gathering {
         waiting.last_ns = now_ns;
     }
 
-    /// Returns the writes and the time at which the first of them came, if their repeat is due.
-    pub fn begin_repeat(&mut self, period_ns: i64, now_ns: i64) -> Option<(LateWrites, i64)> {
+    /// Returns the writes if their repeat is due.
+    pub fn begin_repeat(&mut self, period_ns: i64, now_ns: i64) -> Option<LateWrites> {
         let waiting = self.waiting.as_ref()?;
         let pause_ns = period_ns.min(MAX_PAUSE_NS);
-        // A time in the future means that the clock was set back, which must not hold up the repeat.
-        let has_passed = |start_ns: i64, length_ns: i64| {
-            !(start_ns..start_ns.saturating_add(length_ns)).contains(&now_ns)
-        };
-        let is_gathered = has_passed(waiting.last_ns, MAX_QUIET_NS.min(period_ns / 2))
-            || has_passed(waiting.first_ns, pause_ns);
-        let is_paused = !has_passed(self.paused_until_ns.saturating_sub(pause_ns), pause_ns);
-        if !is_gathered || is_paused || self.rests_until > Some(Instant::now()) {
+        let is_gathered = has_passed(waiting.last_ns, MAX_QUIET_NS.min(period_ns / 2), now_ns)
+            || has_passed(waiting.first_ns, pause_ns, now_ns);
+        if !is_gathered
+            || !self.pace.allows(pause_ns, now_ns)
+            || self.rests_until > Some(Instant::now())
+        {
             return None;
         }
 
-        let earliest_ns = now_ns.saturating_sub(SPARE_REPEATS * pause_ns);
-        self.paused_until_ns = self.paused_until_ns.clamp(earliest_ns, now_ns) + pause_ns;
+        self.pace.take(pause_ns, now_ns);
         self.began = Some(Instant::now());
-        let waiting = self.waiting.take()?;
-        Some((waiting.writes, waiting.first_ns))
+        Some(self.waiting.take()?.writes)
     }
 
     pub fn end_repeat(&mut self) {
