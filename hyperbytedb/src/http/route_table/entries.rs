@@ -272,7 +272,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     Route {
         description: "`GET` lists the [tasks](tasks.md); `name`, `status` and `user` (an id) filter the list. \
         `limit` and `after` select a page, and `type=basic` leaves out the scripts. Besides InfluxDB's members, a \
-        task has `lastRunAt`, the end of its last run, and `nextRunAt`. `POST` creates a task from `flux`, \
+        task has `lastRunAt`, the end of its last run, `nextRunAt` and \
+        [`outdatedRuns`](tasks.md#late-points). `POST` creates a task from `flux`, \
         `description` and `status` (`active` or `inactive`).",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/tasks?status=active""#,
         ..Route::management("/api/v2/tasks", "GET, POST, OPTIONS")
@@ -523,7 +524,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         description: "Lists the continuous queries. Each entry shows the query's last run, and the error if that run \
         failed. `last_run` is the time at which the run was due. For a new query, that time can be before `created`, \
         and does not prove that the query has run. `points_written` shows whether it has written anything. A query \
-        with `RESAMPLE … FOR` writes right after its creation.",
+        with `RESAMPLE … FOR` writes right after its creation. `outdated` lists the \
+        [results that the node could not bring up to date](continuous-queries.md#outdated-results).",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/continuous_queries""#,
         duty: Some(Duty::ReadSchema),
         ..Route::for_admins(
@@ -686,7 +688,9 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         Each change is a list of values that change together, provided that each has its `old` or its `new` content. \
         A content is text such as `21.5`, `21i`, `21u`, `true` or `\"on\"`, or `null` for no value. Repeating a step is \
         harmless. The response lists the indexes of the changes that were `skipped`, and of those that have \
-        `expired`. If some were made already, it lists those as `unchanged`. After status 413, send the step in halves.\n\n\
+        `expired`. If some were made already, it lists those as `unchanged`. After status 413, send the step in halves. \
+        With the header `X-Hyperbytedb-Recompute`, the node computes the roll-ups of the changed values again. Do not send it \
+        for a rename or a move.\n\n\
         | Parameter | Meaning |\n\
         |---|---|\n\
         | `measurement`, `time` | `GET` returns the types of this measurement's `fields` in `rp`, in the shard group of this time in nanoseconds. A step does not check types. |\n\

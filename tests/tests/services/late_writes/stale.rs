@@ -86,7 +86,7 @@ fn delete_blocks_neither_another_measurement_nor_a_query_that_groups_by_the_tags
     );
     site.write(&["m,h=a v=1", "m,h=test v=2", "n v=3", "n,h=a v=4"].map(|line| (line, 1)));
     site.pass(10);
-    site.delete("DROP SERIES FROM autogen.m WHERE h = 'test'");
+    site.delete("DELETE FROM autogen.m WHERE h = 'test'");
     site.delete_minute("autogen.n", 1);
 
     site.write(&[("m,h=a v=20", 2), ("n v=20", 2)]);
@@ -289,7 +289,7 @@ fn task_whose_range_outlasts_its_bucket_by_two_days_reads_it_whole_and_a_longer_
     site.client()
         .run("ALTER RETENTION POLICY autogen ON d DURATION 2d SHARD DURATION 1d");
     let total = r#"sum() |> duplicate(column: "_stop", as: "_time")"#;
-    site.create_task("m", "-4d", total, "whole");
+    let whole = site.create_task("m", "-4d", total, "whole");
     site.create_task("m", "-5d", total, "longer");
     site.write(&[("m v=1", -2 * DAY + 5), ("m v=20", -1)]);
 
@@ -297,4 +297,14 @@ fn task_whose_range_outlasts_its_bucket_by_two_days_reads_it_whole_and_a_longer_
 
     site.await_rows("SELECT v FROM whole LIMIT 1", &json!([[10, 21]]));
     site.await_rows("SELECT v FROM longer LIMIT 1", &json!([[10, 20]]));
+
+    let request = |body: &str| {
+        site.client()
+            .send("POST", &format!("{whole}/runs"), &[], body.to_owned())
+            .unwrap()
+    };
+    let refusal = request("{}").json();
+    let message = refusal["message"].as_str().unwrap();
+    assert!(message.contains("begun to expire"), "{message}");
+    assert!(request(&message[message.find('{').unwrap()..]).status < 300);
 }

@@ -321,8 +321,8 @@ section! {
         pub max_concurrent: usize = 2,
         /// Maximum run time of a continuous query or a task. `0s` = no limit.
         pub timeout: DurationSetting = "0s".into(),
-        /// How far back missed runs are made up, and runs are repeated for late points. A continuous query backfills
-        /// older missed intervals.
+        /// How far back missed runs are made up before the next regular run. Roll-ups make older ones afterwards, and are
+        /// repeated for older late points about once an hour.
         pub catch_up_max: DurationSetting = "1d".into(),
     }
 }

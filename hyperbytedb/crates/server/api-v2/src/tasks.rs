@@ -284,7 +284,10 @@ impl From<TaskError> for ApiError {
             }
             TaskError::NoOwner => ErrorCode::Unauthorized,
             TaskError::Disabled => ErrorCode::NotImplemented,
-            TaskError::Script(_) | TaskError::Inactive | TaskError::NoOrigins => ErrorCode::Invalid,
+            TaskError::Script(_)
+            | TaskError::Inactive
+            | TaskError::LatestRunExpired(_)
+            | TaskError::NoOrigins => ErrorCode::Invalid,
         };
         Self::new(code, error.to_string())
     }

@@ -114,6 +114,11 @@ impl QueryJob {
     }
 
     fn plan_repeat(&mut self, context: &JobContext) -> Option<QueryRun> {
+        // A clock that starts in 1970 would find no finished interval, and so end the passes.
+        if context.engine.now_ns() < self.id.created_ns() {
+            return None;
+        }
+
         let mut step = self.plan_step(Lane::Recent, context);
         if step.is_none() && !self.waits_for_writers {
             step = self.plan_step(Lane::Old, context);

@@ -22,13 +22,18 @@ use crate::stale::ledger::Finding;
 pub const FIRST_STEP_SIZE: i64 = 64;
 
 impl QueryJob {
-    /// From the first interval that the query has computed, up to the first whose final run has not started.
-    fn finished(&self, engine: &Engine) -> Range<i64> {
+    /// From the first interval that the query has computed, up to the first whose final run has not started. Backfills are
+    /// only looked up if the caller has a use for earlier times than the query's creation, beginning at `from_ns`.
+    fn finished(&self, from_ns: i64, engine: &Engine) -> Range<i64> {
         let schedule = &self.definition.schedule;
         let created_ns = self.id.created_ns();
         // The checkpoint lies in the future if the clock was set back.
         let checkpoint = self.recorded_run(engine).max(self.started);
         let newest = checkpoint.map_or(created_ns, |time| time.min(engine.now_ns()));
+
+        if from_ns >= created_ns {
+            return schedule.interval_start(created_ns)..schedule.interval_start(newest);
+        }
 
         let ledger = engine.job_ledger(self.stale.job());
         let backfilled = ledger
@@ -58,7 +63,12 @@ impl QueryJob {
         }
 
         let engine = &round.context.engine;
-        let finished = self.finished(engine);
+        let first_ns = writes
+            .times
+            .spans()
+            .map(|span| span.first)
+            .fold(i64::MAX, i64::min);
+        let finished = self.finished(first_ns, engine);
         if writes.is_outdated {
             return self.report_outdated_source(writes, finished.start, round);
         }
@@ -117,7 +127,7 @@ impl QueryJob {
             id: &self.id,
             definition: &self.definition,
             engine,
-            finished: self.finished(engine),
+            finished: self.finished(i64::MIN, engine),
         };
 
         let step = planner.plan(lane, pass, self.step_size);

@@ -189,7 +189,7 @@ impl TaskJob {
         let task = ResourceId(self.id);
         for warning in &warnings {
             if !self.warnings.contains(warning) {
-                tracing::warn!(%task, warning, "task runs, but would not notify anybody");
+                tracing::warn!(%task, warning, "task has a warning");
             }
         }
         self.warnings = warnings;

@@ -39,14 +39,21 @@ impl KeptSources {
         };
 
         let next_ns = next_ns.filter(|_| !TaskFeatures::find(&script).alerts);
-        let found = next_ns
-            .and_then(|now_ns| ScriptBuckets::find(&script, now_ns).ok())
-            .unwrap_or_default();
+        let sources = next_ns.map(|now_ns| Self::of_run(&script, now_ns));
         *self = Self {
             found_for: Some(state),
-            range_ns: found.read_from_ns.zip(next_ns),
-            buckets: found.sources,
+            ..sources.unwrap_or_default()
         };
+    }
+
+    /// A script that cannot be compiled reads nothing.
+    pub fn of_run(script: &str, now_ns: i64) -> Self {
+        let found = ScriptBuckets::find(script, now_ns).unwrap_or_default();
+        Self {
+            found_for: None,
+            buckets: found.sources,
+            range_ns: found.read_from_ns.map(|start_ns| (start_ns, now_ns)),
+        }
     }
 
     fn expiring<'a>(&'a self, schema: &'a Schema) -> impl Iterator<Item = &'a Policy> {

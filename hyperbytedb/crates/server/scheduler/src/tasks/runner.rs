@@ -124,7 +124,7 @@ impl Execution {
         })
     }
 
-    /// Why the task's alert can never fire, and why an endpoint cannot send.
+    /// Why the task's alert can never fire, why an endpoint cannot send, and which rows overwrite each other.
     pub fn warnings(&self) -> impl Iterator<Item = &str> {
         let of_alert = self.alert.iter().flat_map(|alert| &alert.warning);
         of_alert.chain(&self.deliveries.warning).map(String::as_str)

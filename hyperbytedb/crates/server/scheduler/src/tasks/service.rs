@@ -15,6 +15,7 @@ use std::sync::Arc;
 use auth::{Authenticator, Identity, generate_id};
 use change_log::Actor;
 use flux::Access;
+use points::calendar::rfc3339;
 use replication::{ReplicationError, SchemaChanger};
 use services::statements::{FluxError, NotificationSettings, QueryService, check_secret_right};
 use storage::{
@@ -25,6 +26,8 @@ use task_script::{
     OptionPatch, SECOND_NS, ScriptBuckets, ScriptError, TaskFeatures, run_times,
     seems_to_read_its_results,
 };
+
+use super::kept_sources::KeptSources;
 
 /// The error of a run that a client has canceled.
 pub const CANCELED: &str = "the run was canceled";
@@ -49,6 +52,12 @@ pub enum TaskError {
     Script(#[from] ScriptError),
     #[error("the task is inactive: set its status to active first")]
     Inactive,
+    #[error(
+        "the points of the latest run have begun to expire, so a new run would replace its results with those of a part; \
+         to run it all the same, request it with {{\"scheduledFor\": \"{}\"}}",
+        rfc3339(*.0)
+    )]
+    LatestRunExpired(i64),
     #[error("this node runs no tasks: set continuous_queries.enabled = true")]
     Disabled,
     #[error("a task needs an owner: create an administrator, and sign in")]
@@ -249,7 +258,7 @@ impl TaskService {
     ///
     /// That would repeat old news if the task checks or sends, and count points twice if it reads its own results. Such
     /// tasks get the present, and so does one that has not been due, whose owner wants to try it.
-    fn default_run_ns(&self, task: &Task, features: TaskFeatures) -> Result<i64, ScriptError> {
+    fn default_run_ns(&self, task: &Task, features: TaskFeatures) -> Result<i64, TaskError> {
         let definition = &task.definition;
         let present_ns = self.current_second_ns();
         if features.alerts {
@@ -265,10 +274,23 @@ impl TaskService {
             return Ok(present_ns);
         }
 
-        let latest_due_ns = run_times(task)?
+        let latest_due_ns = run_times(task)
+            .map_err(ScriptError::from)?
             .and_then(|times| times.latest(present_ns.saturating_sub(definition.offset_ns)))
             .filter(|time_ns| *time_ns > task.created_ns);
-        Ok(latest_due_ns.unwrap_or(present_ns))
+        let Some(due_ns) = latest_due_ns else {
+            return Ok(present_ns);
+        };
+
+        let sources = KeptSources::of_run(&definition.flux, due_ns);
+        let needs = self.engine.with_schema(|schema| sources.needs(schema));
+        if needs
+            .iter()
+            .any(|(policy, start_ns)| *start_ns < policy.cutoff(present_ns))
+        {
+            return Err(TaskError::LatestRunExpired(due_ns));
+        }
+        Ok(due_ns)
     }
 
     /// Ends a requested run that is waiting. If it has already begun, it goes on, and its outcome replaces this one.

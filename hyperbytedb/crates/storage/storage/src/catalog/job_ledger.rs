@@ -110,7 +110,7 @@ pub enum OutdatedReason {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RollUpChange {
-    /// Replaces a ledger. Ignored if the job is gone.
+    /// Replaces a ledger.
     Ledger { job: JobId, ledger: Box<JobLedger> },
     /// A correction has written values at these times.
     Corrected {

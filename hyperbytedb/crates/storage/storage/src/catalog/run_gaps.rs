@@ -1,4 +1,4 @@
-//! What a node must remember of a continuous query, so that it backfills exactly the intervals that an outage has left out.
+//! What a node must remember of a continuous query, so that it computes exactly the intervals that an outage has left out.
 
 use std::ops::Range;
 
@@ -15,7 +15,7 @@ use crate::error::Result;
 pub struct RunGaps {
     /// The latest last run that an earlier one has replaced, because the clock was set back.
     pub replaced_run_ns: Option<i64>,
-    /// The time range that was skipped because it was too old, until its backfill has begun.
+    /// The time range that was skipped because it was too old, until the query's ledger has it.
     pub unfilled: Option<Range<i64>>,
 }
 

@@ -34,7 +34,7 @@ pub(crate) fn apply_change(
     }
 }
 
-/// Replaces a job's ledger, and removes those of the jobs that are gone.
+/// Replaces a job's ledger.
 pub(crate) fn store_ledger(
     state: &EngineState,
     job: &JobId,
@@ -42,18 +42,41 @@ pub(crate) fn store_ledger(
     commit: impl FnOnce(CatalogTransaction) -> Result<()>,
 ) -> Result<()> {
     let _positions = state.positions.lock();
-    let jobs = job_ids(&state.schema.read());
-    let mut ledgers = state.source_changes.ledgers.lock().clone();
+    let abandoned = abandoned_ledgers(state);
     let mut transaction = CatalogTransaction::default();
+    for gone in &abandoned {
+        transaction.remove_job_ledger(gone);
+    }
     transaction.put_job_ledger(job, ledger);
+    commit(transaction)?;
+
+    let mut ledgers = state.source_changes.ledgers.lock();
+    for gone in &abandoned {
+        ledgers.remove(gone);
+    }
     ledgers.insert(job.clone(), Arc::new(ledger.clone()));
-    for (gone, _) in ledgers.extract_if(.., |id, _| !jobs.contains(id)) {
-        transaction.remove_job_ledger(&gone);
+    Ok(())
+}
+
+/// The ledgers whose jobs are gone. They are only looked for once ledgers outnumber jobs, because that reads all jobs.
+fn abandoned_ledgers(state: &EngineState) -> Vec<JobId> {
+    let schema = state.schema.read();
+    let ledgers = state.source_changes.ledgers.lock();
+    let query_count: usize = schema
+        .databases
+        .values()
+        .map(|database| database.continuous_queries.len())
+        .sum();
+    if ledgers.len() <= query_count + schema.organization.tasks.len() {
+        return Vec::new();
     }
 
-    commit(transaction)?;
-    *state.source_changes.ledgers.lock() = ledgers;
-    Ok(())
+    let jobs = job_ids(&schema);
+    ledgers
+        .keys()
+        .filter(|job| !jobs.contains(job))
+        .cloned()
+        .collect()
 }
 
 fn job_ids(schema: &Schema) -> HashSet<JobId> {

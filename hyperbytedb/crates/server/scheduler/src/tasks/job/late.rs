@@ -133,11 +133,10 @@ impl TaskJob {
             let missed = pass.progress.whole.filter(|_| pass.progress.is_missed);
             let waits_for_schedule = missed
                 .is_some_and(|times| (self.newest_ns(round)..round.now_ns).contains(&times.last));
-            let waits_for_activation = lane == Lane::Old && self.times.is_none();
-            if !waits_for_schedule
-                && !waits_for_activation
-                && self.next_repeat_ns(lane, round).is_none()
-            {
+            // A clock that starts in 1970 would find no run to repeat.
+            let is_halted =
+                lane == Lane::Old && (self.times.is_none() || round.now_ns < self.created_ns);
+            if !waits_for_schedule && !is_halted && self.next_repeat_ns(lane, round).is_none() {
                 self.stale.end_step(lane, StepEnd::default(), round.context);
             }
         }
@@ -301,8 +300,11 @@ impl TaskJob {
             Err(failure) if failure.may_succeed_later => failed(OutdatedReason::Failing),
             Err(_) => failed(OutdatedReason::Failed),
         };
+        // A script that fails for good before it has read anything would fail in every other run too.
+        let is_hopeless =
+            execution.footprint.read_from_ns().is_none() && !execution.may_succeed_later();
         let end = StepEnd {
-            reached_ns: Some(run_ns),
+            reached_ns: Some(if is_hopeless { step.newest_ns } else { run_ns }),
             findings: vec![finding],
             results,
             ..StepEnd::default()
