@@ -55,7 +55,6 @@ type Totals = BTreeMap<(String, i64), i64>;
 struct Model {
     points: BTreeMap<Key, i64>,
     lost: BTreeSet<Key>,
-    dropped: BTreeSet<(&'static str, &'static str)>,
     /// By target, the totals as they were when they lost a point.
     frozen: BTreeMap<&'static str, Totals>,
 }
@@ -149,7 +148,7 @@ impl Model {
                 _ => rng.below_u64(site.minute.unsigned_abs() + 1).cast_signed(),
             };
             let key = (MEASUREMENTS[rng.below(2)], HOSTS[rng.below(2)], minute);
-            if !self.points.contains_key(&key) && !self.dropped.contains(&(key.0, key.1)) {
+            if !self.points.contains_key(&key) {
                 let value = rng.between(1, 99).cast_signed();
                 self.points.insert(key, value);
                 lines.push(format!(
@@ -195,9 +194,7 @@ impl Model {
     fn delete(&mut self, site: &mut Site, (measurement, host, minute): Key, is_whole_series: bool) {
         self.rest(site);
         let mut statement = format!("DELETE FROM autogen.{measurement} WHERE host = '{host}'");
-        if is_whole_series {
-            self.dropped.insert((measurement, host));
-        } else {
+        if !is_whole_series {
             statement += &format!(" AND time = {}", site.time_ns(minute));
         }
 

@@ -40,7 +40,7 @@ impl Site {
 }
 
 #[test]
-fn refusal_shows_in_the_query_its_reader_and_a_metric_until_their_advice_is_followed() {
+fn refusal_shows_in_the_query_its_reader_and_a_metric_until_its_advice_is_followed() {
     let mut site = Site::start();
     site.create_query("q", SUMS);
     site.create_query(
@@ -61,17 +61,16 @@ fn refusal_shows_in_the_query_its_reader_and_a_metric_until_their_advice_is_foll
     assert_eq!(site.client().get("/health").json()["status"], "pass");
     assert_eq!(site.rows(TOTALS), json!([[10, 3]]));
 
-    for query in ["q", "hours"] {
-        let (_, _, entry) = &site.outdated(query)[0];
-        let statement = entry["statement"].as_str().unwrap();
-        assert!(
-            entry["message"].as_str().unwrap().contains(statement),
-            "{entry}"
-        );
-        site.client().run(statement);
-        site.await_outdated(query, &[]);
-    }
-    assert_eq!(site.rows("SELECT v FROM hourly"), json!([[0, 21]]));
+    let (_, _, entry) = &site.outdated("q")[0];
+    let statement = entry["statement"].as_str().unwrap();
+    assert!(
+        entry["message"].as_str().unwrap().contains(statement),
+        "{entry}"
+    );
+    site.client().run(statement);
+
+    site.await_rows("SELECT v FROM hourly", &json!([[0, 21]]));
+    site.await_outdated("hours", &[]);
     wait::eventually(|| assert_eq!(site.gauge("hyperbytedb_cq_outdated"), "0"));
 }
 
@@ -307,4 +306,77 @@ fn task_whose_range_outlasts_its_bucket_by_two_days_reads_it_whole_and_a_longer_
     let message = refusal["message"].as_str().unwrap();
     assert!(message.contains("begun to expire"), "{message}");
     assert!(request(&message[message.find('{').unwrap()..]).status < 300);
+}
+
+#[test]
+fn late_point_of_a_dropped_series_does_not_replace_its_total() {
+    let mut site = Site::start();
+    site.create_query("q", &format!("{SUMS}, *"));
+    site.write(&[("m,h=a v=9", 1), ("m,h=b v=1", 31)]);
+    site.pass(40);
+    site.delete("DROP SERIES FROM m WHERE h = 'a'");
+
+    site.write(&[("m,h=a v=1", 2), ("m,h=b v=20", 32)]);
+
+    site.await_rows(TOTALS, &json!([[0, 9], [30, 21]]));
+    site.await_outdated("q", &[(0, 10, "source_deleted")]);
+}
+
+#[test]
+fn chain_of_tasks_is_whole_after_an_outage_that_outlasts_its_source_and_a_short_target_fails_nothing()
+ {
+    let mut site = Site::start_with_short_catch_up();
+    site.client().run(ARCHIVE);
+    site.client()
+        .run("CREATE RETENTION POLICY brief ON d DURATION 2h REPLICATION 1");
+    site.client()
+        .run("ALTER RETENTION POLICY autogen ON d DURATION 2d SHARD DURATION 1d");
+    let highest = r#"option task = {name: "highest", every: 1h}
+        from(bucket: "d/archive") |> range(start: -1h) |> filter(fn: (r) => r._measurement == "total") |> max()
+          |> set(key: "_measurement", value: "highest") |> to(bucket: "d/archive")"#;
+    site.create_task_into("d/archive", "m", "-10m", TASK_SUMS, "total");
+    site.create_task_into("d/brief", "m", "-10m", TASK_SUMS, "brief");
+    let reply = site.client().send(
+        "POST",
+        "/api/v2/tasks",
+        &[],
+        json!({"flux": highest}).to_string(),
+    );
+    assert_eq!(reply.unwrap().status, 201);
+    site.write(&[("m v=1", 1), ("m v=5", 51)]);
+
+    site = site.restart_at(3 * DAY);
+
+    wait::eventually(|| assert_eq!(site.rows("SELECT v FROM archive.highest"), json!([[50, 5]])));
+    assert_eq!(
+        site.rows("SELECT v FROM archive.total"),
+        json!([[0, 1], [50, 5]])
+    );
+    for task in ["total", "brief", "highest"] {
+        assert_eq!(site.outdated(task), []);
+    }
+    assert_eq!(site.gauge("hyperbytedb_task_errors_total"), "0");
+}
+
+#[test]
+fn old_points_that_wait_for_their_repeat_survive_a_clock_that_starts_behind() {
+    let mut site = Site::start_with_short_catch_up();
+    site.create_query("q", SUMS);
+    site.pass(3 * DAY);
+    for total in 1..=3 {
+        site.write(&[(&format!("m v={total}"), 2 * DAY)]);
+        site.await_rows(TOTALS, &json!([[2 * DAY, total]]));
+    }
+    // The recent point shows that the old one has been gathered, and waits for its hour.
+    let recent = site.minute - 20;
+    site.write(&[("m v=4", 2 * DAY), ("m v=7", recent)]);
+    let last = "SELECT v FROM total ORDER BY time DESC LIMIT 1";
+    site.await_rows(last, &json!([[recent - recent % 10, 7]]));
+
+    let minute = site.minute;
+    let mut site = site.restart_at(DAY);
+    site.wait_for_last_run_before(2 * DAY);
+    site.set_clock(minute);
+
+    site.await_rows("SELECT v FROM total LIMIT 1", &json!([[2 * DAY, 4]]));
 }

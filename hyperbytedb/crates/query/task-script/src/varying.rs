@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use flux_syntax::{Call, Expr, ExprKind, Function, ParameterKind, Property, Statement};
+use flux_syntax::{
+    BinaryOperator, Call, Expr, ExprKind, Function, ParameterKind, Property, Statement,
+};
 
 /// The functions whose values decide which rows they keep, and so which times.
 const SELECTORS: [&str; 16] = [
@@ -387,10 +389,10 @@ impl Walk {
                 Some((from, to)) => rows.set(to, rows.varies(from)),
                 None => rows.forget(),
             },
-            "rename" => match argument(call, "columns").and_then(properties) {
-                Some(names) => rename(names, rows),
-                None => rows.forget(),
-            },
+            "rename" => {
+                let names = argument(call, "columns").and_then(properties);
+                rename(names.unwrap_or_default(), rows);
+            }
             "set" => {
                 let varies = argument(call, "value")
                     .is_some_and(|value| self.follow(value, scope).is_read_value);
@@ -437,30 +439,79 @@ impl Walk {
         let Some(function) = function.and_then(|function| own_function(function, scope)) else {
             return rows.forget();
         };
-        let ExprKind::Record { base, properties } = &function.body.result.kind else {
-            return rows.forget();
-        };
 
         let mut inner = scope.clone();
         for parameter in &function.parameters {
             inner.insert(parameter.name.text.clone(), Binding::Row(rows.clone()));
         }
         *rows = self.within(&function, inner, |walk, scope| {
-            let mut mapped = Rows {
-                group_key: rows.group_key.clone(),
-                ..base.as_ref().map_or_else(Rows::default, |_| rows.clone())
-            };
-            for Property { name, value } in properties {
-                let varies = match &value.kind {
-                    ExprKind::Member { object, name } if let Some(row) = row_of(object, scope) => {
-                        row.varies(&name.text)
-                    }
-                    _ => walk.follow(value, scope).is_read_value,
-                };
-                mapped.set(&name.text, varies);
-            }
-            mapped
+            walk.mapped(&function.body.result, rows, scope)
         });
+    }
+
+    /// The rows that an expression makes from `rows`.
+    fn mapped(&mut self, result: &Expr, rows: &Rows, scope: &Scope) -> Rows {
+        let mut mapped = rows.clone();
+        match &result.kind {
+            ExprKind::Identifier(_) if row_of(result, scope).is_some() => {}
+            ExprKind::Record { base, properties } => {
+                if base.is_none() {
+                    mapped.columns.clear();
+                    mapped.others = OtherColumns::Stable;
+                }
+                for Property { name, value } in properties {
+                    let varies = copied_varies(value, scope)
+                        .unwrap_or_else(|| self.follow(value, scope).is_read_value);
+                    mapped.set(&name.text, varies);
+                }
+            }
+            ExprKind::If {
+                branches,
+                otherwise,
+            } => {
+                mapped = self.mapped(otherwise, rows, scope);
+                for (_, branch) in branches {
+                    mapped.merge(self.mapped(branch, rows, scope));
+                }
+
+                // If a value chooses the branch, it also chooses whatever the branches set.
+                if branches
+                    .iter()
+                    .any(|(test, _)| self.follow(test, scope).is_read_value)
+                {
+                    let results = branches
+                        .iter()
+                        .map(|(_, branch)| branch)
+                        .chain([&**otherwise]);
+                    for Property { name, value } in results.filter_map(properties).flatten() {
+                        let is_kept = matches!(&value.kind, ExprKind::Member { name: copied, .. } if copied.text == name.text);
+                        mapped.set(&name.text, !is_kept || mapped.varies(&name.text));
+                    }
+                }
+            }
+            _ => mapped.forget(),
+        }
+        mapped
+    }
+}
+
+/// Whether a value varies that only copies a column, or joins columns with text. Such columns are taken for tags.
+fn copied_varies(value: &Expr, scope: &Scope) -> Option<bool> {
+    match &value.kind {
+        ExprKind::String(_) => Some(false),
+        ExprKind::Member { object, name } => Some(row_of(object, scope)?.varies(&name.text)),
+        ExprKind::Binary { first, rest }
+            if rest
+                .iter()
+                .all(|(operator, _)| *operator == BinaryOperator::Add) =>
+        {
+            let parts = || rest.iter().map(|(_, part)| part).chain([&**first]);
+            parts().find_map(text)?;
+            parts().try_fold(false, |varies, part| {
+                Some(varies | copied_varies(part, scope)?)
+            })
+        }
+        _ => None,
     }
 }
 

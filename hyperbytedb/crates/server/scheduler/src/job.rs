@@ -27,6 +27,7 @@ use storage::{Engine, Schema};
 use crate::late_points::{Arrivals, LatePoints};
 use crate::late_writes::{LateWrites, WriteInboxes};
 use crate::order::TableUsage;
+use crate::stale::StaleRanges;
 use crate::table::JobTable;
 use crate::tasks::{NoticeQuota, RunningSenders};
 
@@ -205,6 +206,11 @@ pub trait Job: Sized + Send + 'static {
         attempts: &RunAttempts,
         context: &JobContext,
     ) -> RunVerdict;
+
+    /// `None` if the job has none, or cannot work on them until somebody changes it.
+    fn stale_ranges(&mut self) -> Option<&mut StaleRanges> {
+        None
+    }
 
     /// Keeps those of the writes that a run has missed. Every run that starts later reads them.
     fn receive(&mut self, _writes: &LateWrites, _round: &PlanningRound<'_>) {}

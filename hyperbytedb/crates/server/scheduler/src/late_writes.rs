@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 
 use parking_lot::Mutex;
-use storage::{Engine, JobId, WrittenTimes};
+use storage::{Engine, JobId, TimeSpan, WrittenTimes};
 
 use crate::job::{Job, PlanningRound};
 use crate::table::JobTable;
@@ -48,8 +48,9 @@ pub struct LateWrites {
     pub until_ns: i64,
     /// False if the runs have probably seen them, as after a change of leader.
     pub is_certain: bool,
-    /// True if these are results that should have been written again, but stay as they are.
-    pub is_outdated: bool,
+    /// If this is not empty, they are results that should have been written again, but stay as they are. See
+    /// [`storage::Outdated::causes`].
+    pub outdated_by: Vec<(JobId, TimeSpan)>,
 }
 
 impl LateWrites {
@@ -85,6 +86,7 @@ impl LateWrites {
         Self {
             times,
             via: self.via.clone(),
+            outdated_by: self.outdated_by.clone(),
             ..*self
         }
     }
@@ -111,7 +113,7 @@ struct Inboxes {
 
 #[derive(Default)]
 struct Inbox {
-    /// The writes that the kind has not examined, one item for each `via` and `is_outdated`.
+    /// The writes that the kind has not examined, one item for each `via` and `outdated_by`.
     unread: Vec<LateWrites>,
     /// The writes for which it has runs to repeat, or would have as the leader.
     kept: LateWrites,
@@ -129,7 +131,7 @@ impl Inbox {
         match self
             .unread
             .iter_mut()
-            .find(|old| old.via == writes.via && old.is_outdated == writes.is_outdated)
+            .find(|old| old.via == writes.via && old.outdated_by == writes.outdated_by)
         {
             Some(old) => old.merge(writes),
             None => self.unread.push(writes.clone()),

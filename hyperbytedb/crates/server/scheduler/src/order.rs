@@ -99,8 +99,22 @@ impl DependencyOrder {
     /// Takes one value per job. Returns, for each job, the minimum of the values of the writers that it waits for.
     #[must_use]
     pub fn min_over_writers<T: Ord + Copy>(&self, values: &[Option<T>]) -> Vec<Option<T>> {
+        self.min_over(values, self.keeps_cycles)
+    }
+
+    /// For each job, whether a writer is busy that precedes it. No job waits for itself in this way, even in a cycle.
+    #[must_use]
+    pub fn has_busy_writer(&self, are_busy: impl Iterator<Item = bool>) -> Vec<bool> {
+        let values: Vec<Option<()>> = are_busy.map(|is_busy| is_busy.then_some(())).collect();
+        self.min_over(&values, false)
+            .iter()
+            .map(Option::is_some)
+            .collect()
+    }
+
+    fn min_over<T: Ord + Copy>(&self, values: &[Option<T>], keeps_cycles: bool) -> Vec<Option<T>> {
         let mut link_minimums: Vec<Option<T>> = vec![None; self.links.len()];
-        if self.keeps_cycles {
+        if keeps_cycles {
             for (link, minimum) in self.links.iter().zip(&mut link_minimums) {
                 *minimum = link.writers.iter().filter_map(|job| values[*job]).min();
             }

@@ -66,8 +66,6 @@ pub struct QueryJob {
     step_size: i64,
     /// Steps alternate with the regular runs that are due, so that neither starves.
     was_last_run_step: bool,
-    /// True while a query whose results this one reads has old ranges to compute. Its own would get partial results.
-    waits_for_writers: bool,
 }
 
 /// A run that may start.
@@ -114,15 +112,9 @@ impl QueryJob {
     }
 
     fn plan_repeat(&mut self, context: &JobContext) -> Option<QueryRun> {
-        // A clock that starts in 1970 would find no finished interval, and so end the passes.
-        if context.engine.now_ns() < self.id.created_ns() {
-            return None;
-        }
-
-        let mut step = self.plan_step(Lane::Recent, context);
-        if step.is_none() && !self.waits_for_writers {
-            step = self.plan_step(Lane::Old, context);
-        }
+        let step = self
+            .plan_step(Lane::Recent, context)
+            .or_else(|| self.plan_step(Lane::Old, context));
         step.map(QueryRun::Repeat)
     }
 
@@ -199,7 +191,6 @@ impl Job for QueryJob {
             stale: StaleRanges::new(JobId::from(&id.query)),
             step_size: late::FIRST_STEP_SIZE,
             was_last_run_step: false,
-            waits_for_writers: false,
         })
     }
 
@@ -214,22 +205,8 @@ impl Job for QueryJob {
             .pending(round.now_ns, round.catch_up_ns)
     }
 
-    fn coordinate(jobs: &mut JobTable<Self>, round: &PlanningRound<'_>) {
-        let are_busy: Vec<Option<()>> = jobs
-            .entries
-            .iter()
-            .map(|entry| {
-                entry
-                    .job
-                    .stale
-                    .has_old_work(&round.context.engine)
-                    .then_some(())
-            })
-            .collect();
-        let busy_writers = jobs.order.min_over_writers(&are_busy);
-        for (entry, busy_writer) in jobs.entries.iter_mut().zip(busy_writers) {
-            entry.job.waits_for_writers = busy_writer.is_some();
-        }
+    fn stale_ranges(&mut self) -> Option<&mut StaleRanges> {
+        Some(&mut self.stale)
     }
 
     fn plan(
@@ -243,7 +220,8 @@ impl Job for QueryJob {
             tracing::error!(%error, "cannot save the intervals that a continuous query has missed");
         }
         let period_ns = self.definition.schedule.run_period().mean_nanos();
-        self.stale.begin_passes(period_ns, round);
+        let finished_ns = self.finished(i64::MAX, &round.context.engine).end;
+        self.stale.begin_passes(period_ns, finished_ns, round);
         if attempts.is_backing_off() {
             return None;
         }

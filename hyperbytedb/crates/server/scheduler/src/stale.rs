@@ -16,15 +16,18 @@
 pub mod decision;
 mod gathering;
 pub mod ledger;
+mod old_lane;
+mod pass;
 pub mod report;
 
 use std::time::{Duration, Instant};
 
-use points::calendar::HOUR_NS;
-use storage::{Engine, JobId, JobLedger, OutdatedReason, PassProgress, TimeSpan, WrittenTimes};
+use storage::{JobId, JobLedger, OutdatedReason, TimeSpan, WrittenTimes};
 
 use self::gathering::{Gathering, Pace};
 use self::ledger::Finding;
+pub use self::old_lane::wait_for_writers;
+pub use self::pass::{Pass, StepEnd};
 use crate::job::{JobContext, PlanningRound, RunAttempts, RunVerdict};
 use crate::late_writes::{JobKey, LateWrites};
 
@@ -39,67 +42,6 @@ pub enum Lane {
     Old,
 }
 
-#[derive(Debug, Clone)]
-pub struct Pass {
-    pub progress: PassProgress,
-    /// Where its points have come from. The times are in `progress`.
-    pub cause: LateWrites,
-    /// True if it is for points that other members have delivered after the runs that should have read them.
-    pub has_arrivals: bool,
-    is_retry: bool,
-    has_just_failed: bool,
-    paused_until: Option<Instant>,
-}
-
-impl Pass {
-    fn new(mut writes: LateWrites, whole: Option<TimeSpan>) -> Self {
-        Self {
-            progress: PassProgress {
-                points: std::mem::take(&mut writes.times),
-                whole,
-                is_missed: false,
-                reached_ns: None,
-                results: WrittenTimes::default(),
-            },
-            cause: writes,
-            has_arrivals: false,
-            is_retry: false,
-            has_just_failed: false,
-            paused_until: None,
-        }
-    }
-
-    /// Merges this pass into `other`, which then covers both.
-    fn add_to(self, other: &mut Option<Self>) {
-        let Some(other) = other else {
-            *other = Some(self);
-            return;
-        };
-
-        let (own, all) = (self.progress, &mut other.progress);
-        all.points.merge(&own.points);
-        all.whole = all
-            .whole
-            .into_iter()
-            .chain(own.whole)
-            .reduce(TimeSpan::hull);
-        all.reached_ns = all.reached_ns.min(own.reached_ns);
-        other.cause.merge(&self.cause);
-        other.has_arrivals |= self.has_arrivals;
-    }
-}
-
-/// What a step has done.
-#[derive(Default)]
-pub struct StepEnd {
-    /// `None` if nothing is left to do.
-    pub reached_ns: Option<i64>,
-    pub findings: Vec<Finding>,
-    pub results: WrittenTimes,
-    /// The times of the results that stay outdated.
-    pub outdated_results: WrittenTimes,
-}
-
 pub struct StaleRanges {
     job: JobId,
     gathering: Gathering,
@@ -111,9 +53,13 @@ pub struct StaleRanges {
     waiting_cause: Option<LateWrites>,
     /// Pollers send their whole history again and again.
     old_pace: Pace,
+    /// True while a job whose results this one reads has old ranges to compute. Its own would get partial results.
+    waits_for_writers: bool,
     retries: RunAttempts,
     /// What the ledger lacks so far.
     findings: Vec<Finding>,
+    /// The results that these findings leave outdated. Readers hear of them once the ledger has the cause.
+    unreported: Vec<LateWrites>,
     saved: Instant,
 }
 
@@ -127,8 +73,10 @@ impl StaleRanges {
             old: None,
             waiting_cause: None,
             old_pace: Pace::default(),
+            waits_for_writers: false,
             retries: RunAttempts::default(),
             findings: Vec::new(),
+            unreported: Vec::new(),
             saved: Instant::now(),
         }
     }
@@ -166,18 +114,12 @@ impl StaleRanges {
         pass.add_to(&mut self.arrived);
     }
 
-    /// Returns false if it must be tried again later.
-    pub fn add_missed(&self, times: TimeSpan, context: &JobContext) -> bool {
-        ledger::update(&self.job, context, |ledger| {
-            ledger::add_missed(ledger, times)
-        })
-    }
-
     /// Notes what the job has learnt outside a pass. `outdated` are those of its results that readers must hear of.
     pub fn add_finding(&mut self, finding: Finding, outdated: &LateWrites, context: &JobContext) {
         self.findings.push(finding);
+        self.unreported
+            .push(outdated.passed_on(JobKey::new(&self.job), outdated.times.clone()));
         self.save(context, |_| {});
-        self.report_outdated(outdated, outdated.times.clone(), context);
     }
 
     /// Adds the writes that only the engine's record would bring back after a restart.
@@ -206,16 +148,11 @@ impl StaleRanges {
     pub fn pass(&self, lane: Lane) -> Option<&Pass> {
         let pass = match lane {
             Lane::Recent => &self.recent,
+            Lane::Old if self.waits_for_writers => &None,
             Lane::Old => &self.old,
         };
         pass.as_ref()
             .filter(|pass| pass.paused_until <= Some(Instant::now()))
-    }
-
-    /// Returns true if the old lane is at work, or about to be, on anything but a retry.
-    pub fn has_old_work(&self, engine: &Engine) -> bool {
-        let ledger = engine.job_ledger(&self.job);
-        ledger.pass.is_some() || !ledger.missed.is_empty()
     }
 
     fn lane_mut(&mut self, lane: Lane) -> &mut Option<Pass> {
@@ -225,8 +162,9 @@ impl StaleRanges {
         }
     }
 
-    /// Begins the passes that are due. No step may be in progress. `period_ns` is the time between two regular runs.
-    pub fn begin_passes(&mut self, period_ns: i64, round: &PlanningRound<'_>) {
+    /// Begins the passes that are due. No step may be in progress. `period_ns` is the time between two regular runs,
+    /// and those have come as far as the own time `finished_ns`.
+    pub fn begin_passes(&mut self, period_ns: i64, finished_ns: i64, round: &PlanningRound<'_>) {
         if self.recent.is_none()
             && let Some(writes) = self.gathering.begin_repeat(period_ns, round.now_ns)
         {
@@ -239,7 +177,9 @@ impl StaleRanges {
         // What keeps failing must hold up nothing else.
         if self.old.as_ref().is_none_or(|pass| pass.is_retry) {
             let ledger = round.context.engine.job_ledger(&self.job);
-            self.old = self.next_old_pass(&ledger, round).or(self.old.take());
+            self.old = self
+                .next_old_pass(&ledger, finished_ns, round)
+                .or(self.old.take());
             if self.old.is_none() {
                 self.old = self.next_retry(&ledger, round.now_ns);
             }
@@ -302,75 +242,6 @@ impl StaleRanges {
         }
     }
 
-    /// Only clients must wait. Somebody has asked for a correction or a backfill, and other results have had their wait.
-    fn may_begin_old(&self, cause: Option<&LateWrites>, now_ns: i64) -> bool {
-        cause.is_some_and(|cause| !cause.via.is_empty()) || self.old_pace.allows(HOUR_NS, now_ns)
-    }
-
-    fn next_old_pass(&mut self, ledger: &JobLedger, round: &PlanningRound<'_>) -> Option<Pass> {
-        let mut pass = Pass::new(LateWrites::certain(WrittenTimes::default(), i64::MAX), None);
-        if let Some(progress) = &ledger.pass {
-            pass.progress = progress.clone();
-            return Some(pass);
-        }
-
-        if let Some(times) = ledger.missed.first() {
-            pass.progress.whole = Some(*times);
-            pass.progress.is_missed = true;
-            let begin = |ledger: &mut JobLedger| {
-                ledger.missed.retain(|missed| missed != times);
-                ledger.pass = Some(pass.progress.clone());
-            };
-            return self.save(round.context, begin).then_some(pass);
-        }
-
-        if ledger.waiting.is_empty()
-            || !self.may_begin_old(self.waiting_cause.as_ref(), round.now_ns)
-        {
-            return None;
-        }
-        pass.progress.points = ledger.waiting.clone();
-        let begin = |ledger: &mut JobLedger| {
-            ledger.waiting = WrittenTimes::default();
-            ledger.pass = Some(pass.progress.clone());
-        };
-        if !self.save(round.context, begin) {
-            return None;
-        }
-
-        pass.cause = self.waiting_cause.take().unwrap_or(pass.cause);
-        if pass.cause.via.is_empty() {
-            self.old_pace.take(HOUR_NS, round.now_ns);
-        }
-        Some(pass)
-    }
-
-    /// The failing ranges take turns.
-    fn next_retry(&mut self, ledger: &JobLedger, now_ns: i64) -> Option<Pass> {
-        let failing: Vec<TimeSpan> = ledger
-            .outdated
-            .iter()
-            .filter(|outdated| {
-                outdated.reason == OutdatedReason::Failing && outdated.until_ns > now_ns
-            })
-            .map(|outdated| outdated.times)
-            .collect();
-        if failing.is_empty() {
-            self.retries.record(RunVerdict::Advance);
-        }
-        if failing.is_empty() || self.retries.is_backing_off() {
-            return None;
-        }
-
-        let times = failing[self.retries.failures as usize % failing.len()];
-        self.retries.record(RunVerdict::Retry);
-        let cause = LateWrites::certain(WrittenTimes::default(), i64::MAX);
-        Some(Pass {
-            is_retry: true,
-            ..Pass::new(cause, Some(times))
-        })
-    }
-
     pub fn end_step(&mut self, lane: Lane, mut end: StepEnd, context: &JobContext) {
         let Some(mut pass) = self.lane_mut(lane).take() else {
             return;
@@ -387,7 +258,7 @@ impl StaleRanges {
         pass.progress.results.merge(&end.results);
 
         if pass.cause.is_certain {
-            self.report_outdated(&pass.cause, end.outdated_results, context);
+            self.note_outdated(&pass.cause, &end.findings, end.outdated_results);
         } else {
             // The runs have probably seen these points, so a refusal is no reason for a warning.
             end.findings
@@ -427,12 +298,20 @@ impl StaleRanges {
         }
     }
 
-    fn report_outdated(&self, cause: &LateWrites, results: WrittenTimes, context: &JobContext) {
-        let outdated = LateWrites {
-            is_outdated: true,
-            ..cause.passed_on(JobKey::new(&self.job), results)
-        };
-        context.write_inboxes.report(&outdated, None);
+    fn note_outdated(&mut self, cause: &LateWrites, findings: &[Finding], results: WrittenTimes) {
+        // A job that reads its own results shares their measurement with clients, so most readers want only those points.
+        let own_times = findings.iter().filter_map(|finding| match finding {
+            Finding::Outdated(outdated) if outdated.reason != OutdatedReason::ReadsOwnResults => {
+                Some(outdated.times)
+            }
+            _ => None,
+        });
+        if let Some(times) = own_times.reduce(TimeSpan::hull) {
+            self.unreported.push(LateWrites {
+                outdated_by: vec![(self.job.clone(), times)],
+                ..cause.passed_on(JobKey::new(&self.job), results)
+            });
+        }
     }
 
     /// Stores the findings together with a change. Returns false if that fails.
@@ -447,6 +326,9 @@ impl StaleRanges {
         self.saved = Instant::now();
         if is_saved {
             self.findings.clear();
+            for outdated in self.unreported.drain(..) {
+                context.write_inboxes.report(&outdated, None);
+            }
         }
         is_saved
     }

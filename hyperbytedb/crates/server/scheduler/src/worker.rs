@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::job::{Job, JobContext, PendingWork, PlanningRound};
 use crate::late_points;
 use crate::late_writes::{self, Standby};
+use crate::stale;
 use crate::table::{JobTable, RunHandle};
 use crate::turns::VirtualClock;
 
@@ -191,6 +192,7 @@ impl<J: Job> Scheduler<J> {
         self.lag_ns = Some(u64::try_from(lag_ns).unwrap_or(0));
 
         J::coordinate(jobs, &round);
+        stale::wait_for_writers(jobs, engine);
         let mut runs = Vec::new();
         let waits = jobs.order.wait_times(&pending).into_iter().zip(&pending);
         for (entry, (wait_from_ns, pending)) in jobs.entries.iter_mut().zip(waits) {

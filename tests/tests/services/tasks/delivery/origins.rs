@@ -51,7 +51,7 @@ fn forbidden_origin_without_rows_fails_a_requested_run_and_only_warns_in_a_sched
     assert_eq!(second_run["status"], "success");
     assert!(log(&second_run).contains(&format!("Warning: {cause}")));
     assert_eq!(api.get(&task)["lastRunWarning"], cause);
-    assert_eq!(sandbox.log().matches("would not notify").count(), 1);
+    assert_eq!(sandbox.log().matches("task has a warning").count(), 1);
     assert!(!sandbox.log().contains("hunter"));
 }
 

@@ -23,6 +23,24 @@ fn points_stay_in_place_if_their_times_come_from_points_windows_or_now_and_no_ta
         ("", "filter(fn: (r) => r._value > 0)".to_string()),
         ("", LEVEL.to_string()),
         ("", SUMS.to_string()),
+        (
+            "",
+            format!(
+                "{SUMS} |> map(fn: (r) => if r._value < 0.0 then {{r with _value: 0.0}} else r)"
+            ),
+        ),
+        (
+            "",
+            format!(
+                r#"{SUMS} |> rename(fn: (column) => if column == "h" then "host" else column)"#
+            ),
+        ),
+        (
+            "",
+            format!(
+                r#"{SUMS} |> {PIVOT} |> map(fn: (r) => ({{r with _measurement: "power_" + r.host}}))"#
+            ),
+        ),
         ("", "aggregateWindow(every: 1h, fn: max)".to_string()),
         ("", format!("max() |> {AT_START}")),
         (
@@ -66,6 +84,12 @@ fn points_may_move_if_a_value_decides_their_time_or_a_tag() {
     let newest = r#"newest = from(bucket: "raw") |> range(start: -1h) |> last() |> findRecord(fn: (key) => true, idx: 0)"#;
     for (definitions, steps) in [
         ("", "max()".to_string()),
+        (
+            "",
+            format!(
+                r#"{SUMS} |> map(fn: (r) => if r._value > 1.0 then {{r with level: "high"}} else r)"#
+            ),
+        ),
         ("", format!("{SUMS} |> top(n: 1)")),
         ("", format!("{SUMS} |> {LEVEL}")),
         (

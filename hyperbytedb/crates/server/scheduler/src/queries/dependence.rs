@@ -5,7 +5,7 @@ use std::ops::Range;
 use influxql::ast::{Measurement, MeasurementName};
 use query::expression::compile_regex;
 use query::plan::READING_DELAY_NS;
-use storage::{Engine, PastDelete, TimeSpan, WrittenTimes};
+use storage::{Engine, PastDelete, TableName, TimeSpan, WrittenTimes};
 
 use super::definition::QueryDefinition;
 use super::join::can_combine_runs;
@@ -35,14 +35,7 @@ impl QueryDependence<'_> {
             MeasurementName::BackReference => false,
         };
 
-        // The other series have results of their own, and the deleted ones get no new results.
-        let spares_other_results = !delete.series_tags.is_empty()
-            && delete
-                .series_tags
-                .iter()
-                .all(|key| self.definition.groups_by(key));
         delete.concerns(database, policy, self.measurement)
-            && !spares_other_results
             && delete.measurement.as_ref().is_none_or(is_named)
     }
 }
@@ -81,6 +74,38 @@ impl Dependence for QueryDependence<'_> {
         let time_ns = time_ns.clamp(TIMES_WITH_INTERVALS.first, TIMES_WITH_INTERVALS.last);
         self.definition.schedule.interval_start(time_ns) - 1
     }
+}
+
+/// Returns true if a delete has removed whole series that share no result with others, and if they have no points in
+/// `times` that could replace those results. `tables` are the sources in question.
+pub fn spares_results(
+    delete: &PastDelete,
+    definition: &QueryDefinition,
+    tables: &[TableName],
+    times: TimeSpan,
+    engine: &Engine,
+) -> bool {
+    let Some(series) = &delete.series else {
+        return false;
+    };
+
+    let schedule = &definition.schedule;
+    let first = schedule
+        .first_unread(times.first)
+        .saturating_sub(schedule.hold_limit_ns());
+    let last = times
+        .last
+        .saturating_add(reading_delay_ns(schedule))
+        .min(delete.at_ns);
+    let read = TimeSpan::new(first, last);
+    // A file that cannot be read may have such points.
+    let lacks_points = |table| {
+        read.is_empty()
+            || engine
+                .has_points_of(table, series, read)
+                .is_ok_and(|has| !has)
+    };
+    series.tests_only(&|key| definition.groups_by(key)) && tables.iter().all(lacks_points)
 }
 
 /// The part of some writes that concerns the intervals within `finished`.
@@ -165,11 +190,11 @@ mod tests {
             times: instant(*second),
             at_ns: at * SECOND,
             kind: DeleteKind::Delete,
-            series_tags: [].into(),
+            series: None,
         };
         let deletes: Vec<_> = deletes.iter().map(delete).collect();
         let history = History {
-            deletes: &deletes,
+            deletes: deletes.iter().collect(),
             ..History::after_expiry(0)
         };
 

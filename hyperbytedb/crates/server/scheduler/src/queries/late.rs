@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use storage::{Engine, OutdatedReason, TimeSpan};
+use storage::{Engine, Outdated, OutdatedReason, TimeSpan};
 
 use super::QueryJob;
 use super::dependence::{dependent_intervals, late_part};
@@ -24,7 +24,7 @@ pub const FIRST_STEP_SIZE: i64 = 64;
 impl QueryJob {
     /// From the first interval that the query has computed, up to the first whose final run has not started. Backfills are
     /// only looked up if the caller has a use for earlier times than the query's creation, beginning at `from_ns`.
-    fn finished(&self, from_ns: i64, engine: &Engine) -> Range<i64> {
+    pub(super) fn finished(&self, from_ns: i64, engine: &Engine) -> Range<i64> {
         let schedule = &self.definition.schedule;
         let created_ns = self.id.created_ns();
         // The checkpoint lies in the future if the clock was set back.
@@ -69,7 +69,7 @@ impl QueryJob {
             .map(|span| span.first)
             .fold(i64::MAX, i64::min);
         let finished = self.finished(first_ns, engine);
-        if writes.is_outdated {
+        if !writes.outdated_by.is_empty() {
             return self.report_outdated_source(writes, finished.start, round);
         }
         let late = late_part(&self.definition, &writes.times, &finished, engine);
@@ -92,13 +92,16 @@ impl QueryJob {
             .spans()
             .map(|times| dependent_intervals(definition, times).intersect(to_span(&begun)));
         for times in disjoint(dependent) {
-            let finding = outdated(
-                definition,
-                times,
-                None,
-                OutdatedReason::SourceOutdated,
-                engine,
-            );
+            let finding = Outdated {
+                causes: source.outdated_by.clone(),
+                ..outdated(
+                    definition,
+                    times,
+                    None,
+                    OutdatedReason::SourceOutdated,
+                    engine,
+                )
+            };
             let results = result_times(definition, &[times.first..times.last + 1], engine);
             self.stale.add_finding(
                 Finding::Outdated(finding),

@@ -13,12 +13,12 @@ use storage::{Engine, JobId, Outdated, OutdatedReason, TableName, TimeSpan};
 use super::ContinuousQueryId;
 use super::batches::build_batches;
 use super::definition::QueryDefinition;
-use super::dependence::{QueryDependence, dependent_intervals};
+use super::dependence::{QueryDependence, dependent_intervals, spares_results};
 use super::join::can_combine_runs;
 use super::runner::EarlierResults;
 use super::sources::{SourceRetention, SourceTables, result_times, target_writers};
 use crate::backfill::{next_step, scheduled_runs, writable_since};
-use crate::stale::decision::{self, History, disjoint, intersect, subtract};
+use crate::stale::decision::{self, Dependence, History, disjoint, intersect};
 use crate::stale::ledger::Finding;
 use crate::stale::{Lane, Pass, StepEnd};
 
@@ -179,17 +179,33 @@ impl StepPlanner<'_> {
 
             let measurement = subject.measurement.as_deref();
             history.backfills = decision::backfills(&ledger, measurement);
-            let stale = subtract(&stale, &history.backfilled_since(pass.cause.until_ns));
-            for (times, reason) in history.decide(
-                &stale,
-                &QueryDependence {
-                    definition,
-                    measurement,
-                },
-            ) {
-                match reason {
-                    Some(reason) => subject.refused.push((times, reason)),
-                    None => subject.allowed.push(times),
+            // A backfill that has read the late points leaves nothing to report.
+            let backfilled = history.backfilled_since(pass.cause.until_ns);
+            let job = QueryDependence {
+                definition,
+                measurement,
+            };
+            for stale_times in stale {
+                let mut history = history.clone();
+                history.deletes.retain(|delete| {
+                    let is_concerned = job
+                        .reading(delete)
+                        .or_else(|| job.writing(delete))
+                        .is_some();
+                    is_concerned
+                        && !spares_results(delete, definition, &subject.tables, stale_times, engine)
+                });
+
+                for (times, reason) in history.decide(&[stale_times], &job) {
+                    match reason {
+                        Some(reason) => subject.refused.extend(
+                            times
+                                .subtract(&backfilled)
+                                .into_iter()
+                                .map(|times| (times, reason)),
+                        ),
+                        None => subject.allowed.push(times),
+                    }
                 }
             }
         }
@@ -304,6 +320,7 @@ pub fn outdated(
         measurement,
         reason,
         error: None,
+        causes: Vec::new(),
         until_ns: times.last.saturating_add(duration_ns),
     }
 }
@@ -362,6 +379,9 @@ impl RepeatStep {
         for part in &self.parts {
             let results = result_times(&part.definition, &part.ranges(), engine);
             self.end.results.merge(&results);
+            if failure.is_some() {
+                self.end.outdated_results.merge(&results);
+            }
 
             for (measurement, times) in part
                 .measurements

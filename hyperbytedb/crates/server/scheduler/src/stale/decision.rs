@@ -18,8 +18,9 @@ pub trait Dependence {
 }
 
 /// What is known about the results of a job, or about those for one measurement.
+#[derive(Clone)]
 pub struct History<'a> {
-    pub deletes: &'a [PastDelete],
+    pub deletes: Vec<&'a PastDelete>,
     pub deletes_known_since_ns: i64,
     /// The first own time that regular runs have computed with the present definition.
     pub computed_from: i64,
@@ -53,7 +54,7 @@ impl<'a> History<'a> {
     /// A history in which nothing but expiry is an obstacle.
     pub fn after_expiry(intact_from: i64) -> Self {
         Self {
-            deletes: &[],
+            deletes: Vec::new(),
             deletes_known_since_ns: i64::MIN,
             computed_from: i64::MIN,
             intact_from,
@@ -64,7 +65,7 @@ impl<'a> History<'a> {
 
     /// Adds the engine's log of deletes. If the log begins in the future, the clock was wrong when the node first started.
     pub fn add_log(&mut self, deletes: &'a [PastDelete], engine: &Engine) {
-        self.deletes = deletes;
+        self.deletes = deletes.iter().collect();
         let since_ns = engine.deletes_known_since_ns();
         if since_ns <= engine.now_ns() {
             self.deletes_known_since_ns = since_ns;
@@ -131,7 +132,7 @@ impl<'a> History<'a> {
             Some(i64::MIN),
         );
 
-        for delete in self.deletes {
+        for delete in &self.deletes {
             let earlier = |times: TimeSpan| times.intersect(due_before(delete.at_ns));
             let at_ns = Some(delete.at_ns);
             // A backfill lifts no delete, because it leaves the old result wherever it finds no point.
@@ -231,7 +232,7 @@ mod tests {
             times: TimeSpan::new(first, last),
             at_ns,
             kind,
-            series_tags: [].into(),
+            series: None,
         }
     }
 
@@ -241,7 +242,7 @@ mod tests {
         backfills: &[((i64, i64), i64)],
     ) -> Vec<(i64, i64, OutdatedReason)> {
         let history = History {
-            deletes,
+            deletes: deletes.iter().collect(),
             deletes_known_since_ns: 20,
             computed_from: 30,
             intact_from: 5,

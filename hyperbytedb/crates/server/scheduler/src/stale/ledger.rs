@@ -3,7 +3,8 @@
 use change_log::Actor;
 use replication::ReplicationError;
 use storage::{
-    Backfilled, JobId, JobLedger, Outdated, OutdatedReason, RollUpChange, SchemaChange, TimeSpan,
+    Backfilled, Engine, JobId, JobLedger, Outdated, OutdatedReason, RollUpChange, SchemaChange,
+    TimeSpan,
 };
 
 use super::decision::disjoint;
@@ -12,13 +13,14 @@ use crate::job::JobContext;
 const MAX_OUTDATED: usize = 32;
 const MAX_BACKFILLED: usize = 16;
 const MAX_MISSED: usize = 16;
+const MAX_CAUSES: usize = 16;
 
 /// What has become of some own times.
 #[derive(Debug, Clone)]
 pub enum Finding {
     /// Their results equal their sources now: those of one measurement, or all for `None`.
     Computed(TimeSpan, Option<String>),
-    /// The owner has had them computed. That also ends the report of an outdated source, which nothing else can tell.
+    /// The owner has had them computed. That also ends the report of an outdated source.
     Requested(TimeSpan),
     Outdated(Outdated),
 }
@@ -33,6 +35,18 @@ impl Finding {
     }
 }
 
+/// Returns false once an entry's source points have expired, or the entries that caused it have ended.
+pub fn is_current(outdated: &Outdated, engine: &Engine) -> bool {
+    let now_ns = engine.now_ns();
+    let lasts = |(job, times): &(JobId, TimeSpan)| {
+        let is_cause = |other: &Outdated| {
+            other.causes.is_empty() && other.until_ns > now_ns && other.times.overlaps(*times)
+        };
+        engine.job_ledger(job).outdated.iter().any(is_cause) && engine.has_job(job)
+    };
+    outdated.until_ns > now_ns && (outdated.causes.is_empty() || outdated.causes.iter().any(lasts))
+}
+
 /// Changes a ledger, and stores it unless it is as before. Returns false if that fails.
 pub fn update(job: &JobId, context: &JobContext, change: impl FnOnce(&mut JobLedger)) -> bool {
     let _only_writer = context.ledger_lock.lock();
@@ -40,10 +54,9 @@ pub fn update(job: &JobId, context: &JobContext, change: impl FnOnce(&mut JobLed
     let stored = engine.job_ledger(job);
     let mut ledger = JobLedger::clone(&stored);
     change(&mut ledger);
-    let now_ns = engine.now_ns();
     ledger
         .outdated
-        .retain(|outdated| outdated.until_ns > now_ns);
+        .retain(|outdated| is_current(outdated, engine));
 
     ledger == *stored
         || store(job, &ledger, context)
@@ -78,8 +91,19 @@ pub fn add_missed(ledger: &mut JobLedger, times: TimeSpan) {
             reason: OutdatedReason::Failing,
             error: None,
             until_ns: i64::MAX,
+            causes: Vec::new(),
         };
         record(&mut ledger.outdated, &Finding::Outdated(dropped));
+    }
+}
+
+/// Has the stored pass begin again later.
+pub fn put_pass_back(ledger: &mut JobLedger) {
+    if let Some(pass) = ledger.pass.take() {
+        ledger.waiting.merge(&pass.points);
+        if let Some(times) = pass.whole {
+            add_missed(ledger, times);
+        }
     }
 }
 
@@ -157,6 +181,14 @@ fn absorb(into: &mut Outdated, other: Outdated) {
     into.measurement
         .take_if(|own| Some(&*own) != other.measurement.as_ref());
     into.error = into.error.take().or(other.error);
+
+    for (job, times) in other.causes {
+        match into.causes.iter_mut().find(|(known, _)| *known == job) {
+            Some((_, known)) => *known = known.hull(times),
+            None => into.causes.push((job, times)),
+        }
+    }
+    into.causes.truncate(MAX_CAUSES);
 }
 
 /// Joins the two closest entries that have the same reason. Returns false if there are none.
@@ -209,7 +241,7 @@ mod tests {
                 }
 
                 let finding = match reasons.get(reason) {
-                    Some(&reason) => Finding::Outdated(Outdated { times, measurement, reason, error: None, until_ns: 0 }),
+                    Some(&reason) => Finding::Outdated(Outdated { times, measurement, reason, error: None, until_ns: 0, causes: Vec::new() }),
                     None => Finding::Computed(times, measurement),
                 };
                 record(&mut list, &finding);

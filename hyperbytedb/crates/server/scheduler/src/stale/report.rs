@@ -5,11 +5,12 @@ use points::calendar::rfc3339;
 use serde_json::{Value, json};
 use storage::{Engine, JobId, Outdated, OutdatedReason, Task};
 
-/// The entries of a job whose source points have not expired yet, oldest first.
+use super::ledger::is_current;
+
+/// The entries of a job that have not ended, oldest first.
 fn current(job: &JobId, engine: &Engine) -> Vec<Outdated> {
-    let now_ns = engine.now_ns();
     let mut outdated = engine.job_ledger(job).outdated.clone();
-    outdated.retain(|outdated| outdated.until_ns > now_ns);
+    outdated.retain(|outdated| is_current(outdated, engine));
     outdated
 }
 
@@ -100,7 +101,9 @@ fn explanation(reason: OutdatedReason) -> &'static str {
             "Their source has changed, but new results could get other times or tags, and stand beside the old ones. Take \
              the times from windows or now(), and no tag from a value."
         }
-        OutdatedReason::SourceOutdated => "They are computed from outdated results of another job.",
+        OutdatedReason::SourceOutdated => {
+            "They are computed from outdated results of another job, and follow when those are brought up to date."
+        }
         OutdatedReason::Failing => "Computing them again has failed, and the node keeps trying.",
         OutdatedReason::Failed => "Computing them again has failed.",
     }
@@ -109,7 +112,9 @@ fn explanation(reason: OutdatedReason) -> &'static str {
 /// When the owner should have the results computed; `None` if that would not help.
 fn condition(reason: OutdatedReason) -> Option<&'static str> {
     match reason {
-        OutdatedReason::SourceExpired | OutdatedReason::Failing => None,
+        OutdatedReason::SourceExpired
+        | OutdatedReason::SourceOutdated
+        | OutdatedReason::Failing => None,
         OutdatedReason::SourceDeleted
         | OutdatedReason::DeletesUnknown
         | OutdatedReason::NotComputed
@@ -117,7 +122,6 @@ fn condition(reason: OutdatedReason) -> Option<&'static str> {
         OutdatedReason::ReadsOwnResults | OutdatedReason::WouldNotOverwrite => {
             Some("If you have deleted the old results")
         }
-        OutdatedReason::SourceOutdated => Some("When those are right"),
         OutdatedReason::Failed => Some("When you have removed the cause"),
     }
 }

@@ -10,6 +10,7 @@
 //! wait for a writer that is backing off or keeps falling behind. Checks, senders and alerts have further `waits`.
 
 mod clock;
+mod ending;
 mod late;
 mod look_back;
 mod next_run;
@@ -27,8 +28,7 @@ use super::alert::AlertMemory;
 use super::buckets::TaskBuckets;
 use super::kept_sources::KeptSources;
 use super::progress::{ScheduleLag, ScheduleProgress, was_clock_set_back};
-use super::record;
-use super::runner::{self, Execution, PlannedRun, RunCause, RunEnd, TaskToRun};
+use super::runner::{self, PlannedRun, RunCause, RunEnd, TaskToRun};
 use super::senders::SenderPermit;
 use super::service::CANCELED;
 use super::waits;
@@ -88,6 +88,8 @@ pub struct TaskJob {
     stale: StaleRanges,
     /// The consecutive trials of passes that have had no results.
     empty_trials: u32,
+    /// The outdated results of other jobs, until a run has shown what this task reads.
+    outdated_sources: Vec<LateWrites>,
     /// For an alert, the runs that may have lacked points.
     unseen: UnseenRuns,
 }
@@ -138,6 +140,7 @@ impl TaskJob {
             footprint: None,
             stale: StaleRanges::new(JobId::Task(id)),
             empty_trials: 0,
+            outdated_sources: Vec::new(),
             unseen: UnseenRuns::default(),
         }
     }
@@ -182,17 +185,6 @@ impl TaskJob {
         let interval_ns = next_due_ns.map_or(i64::MAX, |ns| ns - due_ns);
         self.lag
             .track(now_ns.saturating_sub(due_ns), interval_ns, has_skipped);
-    }
-
-    fn log_new_warnings(&mut self, execution: &Execution) {
-        let warnings: Vec<String> = execution.warnings().map(String::from).collect();
-        let task = ResourceId(self.id);
-        for warning in &warnings {
-            if !self.warnings.contains(warning) {
-                tracing::warn!(%task, warning, "task has a warning");
-            }
-        }
-        self.warnings = warnings;
     }
 }
 
@@ -391,10 +383,7 @@ impl Job for TaskJob {
             alert,
             look_back_from_ns: self.begin_look_back(&run),
             next_due_ns: self.next_due_ns(run.scheduled_for_ns),
-            reads_expired: matches!(run.cause, RunCause::Schedule { .. })
-                && context
-                    .engine
-                    .with_schema(|schema| !self.kept_sources.needs(schema).is_empty()),
+            reads_expired: self.reads_expired(&run, &context.engine),
         };
         Some(async move {
             if let Some(outcome) = unsaved {
@@ -413,78 +402,15 @@ impl Job for TaskJob {
 
     fn finish(
         &mut self,
-        TaskOutcome {
-            run,
-            started_ns,
-            end,
-            alert,
-            _permit,
-        }: TaskOutcome,
+        outcome: TaskOutcome,
         attempts: &RunAttempts,
         context: &JobContext,
     ) -> RunVerdict {
-        let mut execution = match end {
-            RunEnd::Executed(execution) => *execution,
-            RunEnd::Tried(verdict, trial) => {
-                if let RunCause::Repeat(step) = &run.cause {
-                    self.pass_trial(step, &verdict, *trial, context);
-                }
-                return RunVerdict::Inconclusive;
-            }
-        };
+        self.end_run(outcome, attempts, context)
+    }
 
-        // The look back may be what makes the run fail, so it gets only one more attempt.
-        let is_retried = execution.may_succeed_later();
-        self.unseen.end_run(!is_retried || attempts.failures > 0);
-
-        let is_alert = alert.is_some() || self.features.alerts;
-        if alert.is_some() {
-            self.alert = alert;
-        }
-        let report = self
-            .alert
-            .as_ref()
-            .filter(|_| is_alert)
-            .map(AlertMemory::report);
-        let record = record::describe(
-            &run,
-            &execution,
-            started_ns,
-            self.features.sends,
-            report,
-            context,
-        );
-        self.report_results(&run, &execution, context);
-        let footprint = std::mem::take(&mut execution.footprint);
-        if matches!(run.cause, RunCause::Schedule { .. }) {
-            self.log_new_warnings(&execution);
-        }
-        self.footprint = record.error.is_none().then_some(footprint);
-
-        let completes = matches!(run.cause, RunCause::Schedule { .. }) && !is_retried;
-        self.is_unsaved = !record::save(ResourceId(self.id), record, completes, context);
-        // On a full disk, an alert must go on checking.
-        if completes && (!self.is_unsaved || is_alert) {
-            self.pass(run.scheduled_for_ns, context.engine.now_ns());
-            return RunVerdict::Advance;
-        }
-        if self.is_unsaved && execution.deliveries.counts.sent() > 0 && !is_retried {
-            self.unsaved_sender = Some(TaskOutcome {
-                run,
-                started_ns,
-                end: RunEnd::Executed(Box::new(execution)),
-                // Later runs may change it before the retry.
-                alert: None,
-                _permit: None,
-            });
-            return RunVerdict::Retry;
-        }
-        match run.cause {
-            _ if self.is_unsaved => RunVerdict::Retry,
-            RunCause::Request(_) | RunCause::Repeat(_) => RunVerdict::Inconclusive,
-            _ if is_retried => RunVerdict::Retry,
-            _ => RunVerdict::Advance,
-        }
+    fn stale_ranges(&mut self) -> Option<&mut StaleRanges> {
+        self.times.is_some().then_some(&mut self.stale)
     }
 
     fn receive(&mut self, writes: &LateWrites, round: &PlanningRound<'_>) {
@@ -500,7 +426,8 @@ impl Job for TaskJob {
         let mut needs = Vec::new();
         for job in jobs.entries.iter_mut().map(|entry| &mut entry.job) {
             job.kept_sources.refresh(job.id, engine);
-            needs.extend(engine.with_schema(|schema| job.kept_sources.needs(schema)));
+            let missed_ns = job.stale.first_missed_ns(engine);
+            needs.extend(engine.with_schema(|schema| job.kept_sources.needs(missed_ns, schema)));
         }
         engine.keep_for_first_runs(Self::NAME, &needs);
     }

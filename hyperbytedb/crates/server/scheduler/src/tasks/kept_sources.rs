@@ -63,8 +63,9 @@ impl KeptSources {
             .filter(|policy| policy.duration_ns > 0)
     }
 
-    /// The policies whose points must stay from a time on. A much longer range, such as all time, means whatever is there.
-    pub fn needs(&self, schema: &Schema) -> Vec<(Policy, i64)> {
+    /// The policies whose points must stay from a time on, for this run and for an earlier one at `earlier_ns`. A much
+    /// longer range than a policy, such as all time, means whatever is there.
+    pub fn needs(&self, earlier_ns: Option<i64>, schema: &Schema) -> Vec<(Policy, i64)> {
         let Some((start_ns, now_ns)) = self.range_ns else {
             return Vec::new();
         };
@@ -75,8 +76,19 @@ impl KeptSources {
         if !self.expiring(schema).all(fits) {
             return Vec::new();
         }
+
+        let start_ns = earlier_ns.map_or(start_ns, |ns| ns.saturating_sub(length_ns).min(start_ns));
         self.expiring(schema)
             .map(|policy| (policy.clone(), start_ns))
             .collect()
+    }
+
+    /// Returns true if this run, or an earlier one at `earlier_ns`, needs points that have expired.
+    pub fn have_expired(&self, earlier_ns: Option<i64>, engine: &Engine) -> bool {
+        let now_ns = engine.now_ns();
+        let needs = engine.with_schema(|schema| self.needs(earlier_ns, schema));
+        needs
+            .iter()
+            .any(|(policy, start_ns)| *start_ns < policy.cutoff(now_ns))
     }
 }

@@ -11,19 +11,20 @@
 use std::sync::Arc;
 
 use services::statements::Footprint;
-use storage::{Engine, OutdatedReason, PassProgress, PastDelete, TimeSpan};
+use storage::{Engine, JobId, OutdatedReason, PassProgress, PastDelete, Policy, TimeSpan};
 use task_script::VaryingColumns;
 
 use crate::stale::Lane;
-use crate::stale::decision::{Dependence, History};
+use crate::stale::decision::{self, Dependence, History};
 
 /// A run of a pass. Times are scheduled times, in nanoseconds since 1970.
 pub struct TaskStep {
+    pub job: JobId,
     pub lane: Lane,
     pub progress: PassProgress,
     pub has_arrivals: bool,
     pub run_ns: i64,
-    /// The run after this one, if that has been made.
+    /// The run after this one, which may lie in the future.
     pub next_ns: Option<i64>,
     pub newest_ns: i64,
     pub offset_ns: i64,
@@ -78,17 +79,25 @@ impl Dependence for RunDependence<'_> {
 
 impl TaskStep {
     /// Judges the step by the footprint of its trial.
-    pub fn judge(&self, run: &Footprint, engine: &Engine) -> StepVerdict {
+    pub fn judge(&self, run: &Footprint, reads_expired: bool, engine: &Engine) -> StepVerdict {
         let Some(stale_until_ns) = self.stale_until_ns(run, engine) else {
             return StepVerdict::Needless(self.leap_ns(run, engine).max(self.run_ns));
         };
 
-        let expired_ns =
-            engine.with_schema(|schema| run.expired_length_ns(schema, engine.now_ns()));
+        let now_ns = engine.now_ns();
+        let readable_ns = |policy: &Policy| {
+            if reads_expired {
+                engine.kept_since(policy)
+            } else {
+                policy.cutoff(now_ns)
+            }
+        };
+        let expired_ns = engine.with_schema(|schema| run.expired_length_ns(schema, readable_ns));
         let deletes = engine.past_deletes();
         let mut history = History::after_expiry(self.run_ns.saturating_add(expired_ns));
         history.add_log(&deletes, engine);
         history.computed_from = self.repeatable_after_ns.saturating_add(1);
+        history.backfills = decision::backfills(&engine.job_ledger(&self.job), None);
         history.flaw = self.flaw(run);
 
         let stale = TimeSpan::new(

@@ -149,8 +149,13 @@ async fn repeat(
     let mut trial = execute(Purpose::Trial(step.run_ns)).await;
     let points = std::mem::take(&mut trial.footprint.points);
     let has_read = trial.result.is_ok() || trial.footprint.read_from_ns().is_some();
-    let verdict = step.judge(&trial.footprint, &context.engine);
-    if has_read && !matches!(verdict, StepVerdict::Repeat) {
+    let verdict = step.judge(&trial.footprint, task.reads_expired, &context.engine);
+    let is_decided = match verdict {
+        StepVerdict::Needless(_) => true,
+        StepVerdict::Refused(..) => trial.result.is_err() || points.is_empty(),
+        StepVerdict::Repeat => false,
+    };
+    if has_read && is_decided {
         return RunEnd::Tried(verdict, Box::new(trial.footprint));
     }
     if trial.result.is_err() {
@@ -158,11 +163,19 @@ async fn repeat(
         return RunEnd::Executed(Box::new(trial));
     }
 
-    let later_points = match step.next_ns.filter(|_| !points.is_empty()) {
+    // A run that is still to come may spare a refusal its report, but must not delay a repeat.
+    let is_refused = matches!(verdict, StepVerdict::Refused(..));
+    let next_ns = step
+        .next_ns
+        .filter(|ns| !points.is_empty() && (is_refused || *ns <= step.newest_ns));
+    let later_points = match next_ns {
         Some(next_ns) => execute(Purpose::Trial(next_ns)).await.footprint.points,
         None => PointKeys::default(),
     };
     if points.is_subset(&later_points) {
+        return RunEnd::Tried(StepVerdict::Repeat, Box::new(trial.footprint));
+    }
+    if is_refused {
         return RunEnd::Tried(verdict, Box::new(trial.footprint));
     }
     RunEnd::Executed(Box::new(execute(Purpose::Run(later_points)).await))
@@ -279,6 +292,7 @@ async fn execute(
             is_trial,
             left_out,
             reads_expired: task.reads_expired,
+            omits_expired: task.reads_expired || matches!(run.cause, RunCause::Repeat(_)),
             task: running_task(task, notice),
             owner: find_identity(&task.definition.owner, advice, context)?,
             requester: requester

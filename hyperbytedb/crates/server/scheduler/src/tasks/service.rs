@@ -282,12 +282,7 @@ impl TaskService {
             return Ok(present_ns);
         };
 
-        let sources = KeptSources::of_run(&definition.flux, due_ns);
-        let needs = self.engine.with_schema(|schema| sources.needs(schema));
-        if needs
-            .iter()
-            .any(|(policy, start_ns)| *start_ns < policy.cutoff(present_ns))
-        {
+        if KeptSources::of_run(&definition.flux, due_ns).have_expired(None, &self.engine) {
             return Err(TaskError::LatestRunExpired(due_ns));
         }
         Ok(due_ns)

@@ -81,6 +81,9 @@ pub struct Outdated {
     pub error: Option<String>,
     /// When the last of their source points expires.
     pub until_ns: i64,
+    /// For an outdated source, the jobs with which that began, and their own times. The entry lasts only as long as theirs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub causes: Vec<(JobId, TimeSpan)>,
 }
 
 /// Why results were not computed again.

@@ -1,16 +1,17 @@
 //! Where and when points were deleted. A tombstone is soon discarded, but a repeated run must still know that its
 //! sources have lost points.
 
-use std::collections::BTreeSet;
-
 use points::TimeSpan;
 use serde::{Deserialize, Serialize};
 
 use super::kind::RecordKind;
+use super::record::SeriesPredicate;
 use super::{Catalog, CatalogTransaction, decode};
 use crate::error::Result;
 
 const MAX_DELETES: usize = 64;
+/// A delete that stands for more deletes of whole series counts as one of any points.
+const MAX_MERGED_SERIES: usize = 256;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -38,9 +39,9 @@ pub struct PastDelete {
     pub at_ns: i64,
     #[serde(default)]
     pub kind: DeleteKind,
-    /// If whole series were deleted, the keys of the tags that selected them. Otherwise empty.
-    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub series_tags: BTreeSet<String>,
+    /// Set if whole series were deleted, but not all of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub series: Option<SeriesPredicate>,
 }
 
 impl PastDelete {
@@ -62,7 +63,7 @@ impl PastDelete {
     fn has_kind_of(&self, other: &Self) -> bool {
         self.database == other.database
             && self.kind == other.kind
-            && self.series_tags.is_empty() == other.series_tags.is_empty()
+            && self.series.is_some() == other.series.is_some()
     }
 
     /// Widens it, so that it also stands for another delete in its database.
@@ -77,12 +78,27 @@ impl PastDelete {
         if self.kind != other.kind {
             self.kind = DeleteKind::Delete;
         }
-        if self.series_tags.is_empty() || other.series_tags.is_empty() {
-            self.series_tags.clear();
-        } else {
-            self.series_tags.extend(other.series_tags.iter().cloned());
-        }
+        self.series = self
+            .series
+            .take()
+            .zip(other.series.as_ref())
+            .and_then(|(own, other)| either(own, other));
     }
+}
+
+fn either(own: SeriesPredicate, other: &SeriesPredicate) -> Option<SeriesPredicate> {
+    if own == *other {
+        return Some(own);
+    }
+
+    let alternatives: Vec<SeriesPredicate> = [own, other.clone()]
+        .into_iter()
+        .flat_map(|series| match series {
+            SeriesPredicate::Or(alternatives) => alternatives,
+            single => vec![single],
+        })
+        .collect();
+    (alternatives.len() <= MAX_MERGED_SERIES).then_some(SeriesPredicate::Or(alternatives))
 }
 
 /// A bounded list with stored names, oldest first. The oldest deletes become less exact to make room.
@@ -168,7 +184,7 @@ mod tests {
                 times: TimeSpan::new(number, number),
                 at_ns: number,
                 kind: DeleteKind::Delete,
-                series_tags: BTreeSet::new(),
+                series: None,
             });
         }
 
@@ -185,7 +201,7 @@ mod tests {
             times: TimeSpan::new(number, number),
             at_ns: number,
             kind: DeleteKind::Delete,
-            series_tags: BTreeSet::new(),
+            series: None,
         };
         let mut deletes = PastDeletes::default();
 

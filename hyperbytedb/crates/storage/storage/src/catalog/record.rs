@@ -106,6 +106,20 @@ pub enum SeriesPredicate {
 }
 
 impl SeriesPredicate {
+    /// Returns true if it looks only at tags whose keys pass a test.
+    pub fn tests_only(&self, is_allowed: &impl Fn(&str) -> bool) -> bool {
+        match self {
+            Self::All => true,
+            Self::Equal(key, _)
+            | Self::NotEqual(key, _)
+            | Self::Match(key, _)
+            | Self::NotMatch(key, _) => is_allowed(key),
+            Self::And(operands) | Self::Or(operands) => operands
+                .iter()
+                .all(|operand| operand.tests_only(is_allowed)),
+        }
+    }
+
     /// Compiles the predicate into a filter.
     ///
     /// # Errors

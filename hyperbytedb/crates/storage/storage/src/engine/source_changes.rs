@@ -1,6 +1,5 @@
 //! What the scheduler asks about the sources of its jobs, and tells the engine of them.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -10,10 +9,12 @@ use crate::catalog::CatalogTransaction;
 use crate::catalog::database::Policy;
 use crate::catalog::job_ledger::{JobId, JobLedger};
 use crate::catalog::past_deletes::{DeleteKind, PastDelete};
+use crate::catalog::record::{SeriesPredicate, TableName};
 use crate::catalog::written_times::{UnsettledWrites, WrittenTimes};
 use crate::ddl::roll_up::store_ledger;
 use crate::engine::Engine;
 use crate::error::Result;
+use crate::series::budget::IndexBudget;
 use crate::table::schema::Schema;
 
 impl Engine {
@@ -82,11 +83,30 @@ impl Engine {
                     times: TimeSpan::ALL,
                     at_ns: policy.created.max(database.created).time_ns(),
                     kind: DeleteKind::NewPolicy,
-                    series_tags: BTreeSet::new(),
+                    series: None,
                 }));
             }
             deletes
         })
+    }
+
+    /// Returns true if some of these series have points in `times`.
+    ///
+    /// # Errors
+    /// When a file cannot be read.
+    pub fn has_points_of(
+        &self,
+        table: &TableName,
+        series: &SeriesPredicate,
+        times: TimeSpan,
+    ) -> Result<bool> {
+        let Some(view) = self.read_view(table, times)? else {
+            return Ok(false);
+        };
+        view.check_indexed(view.time)?;
+
+        let matching = view.matching_series(&series.filter()?, &IndexBudget::new(None));
+        Ok(!view.series_with_points(&matching)?.is_empty())
     }
 
     /// The time from which [`Engine::past_deletes`] is complete.
@@ -94,6 +114,18 @@ impl Engine {
     pub fn deletes_known_since_ns(&self) -> i64 {
         let since_ns = &self.state.source_changes.deletes_known_since_ns;
         since_ns.load(Ordering::Relaxed)
+    }
+
+    #[must_use]
+    pub fn has_job(&self, job: &JobId) -> bool {
+        self.with_schema(|schema| match job {
+            JobId::Task(id) => schema.organization.tasks.contains_key(id),
+            JobId::Query { name, created } => schema
+                .databases
+                .values()
+                .flat_map(|database| &database.continuous_queries)
+                .any(|query| query.created == *created && query.name == *name),
+        })
     }
 
     /// Empty if the job has stored none.

@@ -256,7 +256,7 @@ impl EngineState {
                 times: spans.iter().copied().reduce(TimeSpan::hull)?,
                 at_ns,
                 kind: DeleteKind::Correction,
-                series_tags: BTreeSet::new(),
+                series: None,
             })
         });
         let corrections = corrections.filter(|_| schema.has_jobs()).collect();
@@ -312,12 +312,11 @@ fn describe_delete(
         measurements = [None].into();
     }
 
-    let mut series_tags = BTreeSet::new();
-    let has_all_times = record.min_time <= EARLIEST_TIME_NS && record.max_time >= now_ns;
-    if has_all_times && record.part.is_none() && record.measurements.fields().is_none() {
-        add_tag_keys(&record.series, &mut series_tags);
-    }
-
+    let has_whole_series = record.min_time <= EARLIEST_TIME_NS
+        && record.max_time >= now_ns
+        && record.part.is_none()
+        && record.measurements.fields().is_none()
+        && record.series != SeriesPredicate::All;
     let describe = |measurement| PastDelete {
         database: database.to_string(),
         policy: record.policy.clone(),
@@ -325,24 +324,7 @@ fn describe_delete(
         times: TimeSpan::new(record.min_time, record.max_time),
         at_ns: now_ns,
         kind: DeleteKind::Delete,
-        series_tags: series_tags.clone(),
+        series: has_whole_series.then(|| record.series.clone()),
     };
     measurements.into_iter().map(describe).collect()
-}
-
-fn add_tag_keys(series: &SeriesPredicate, keys: &mut BTreeSet<String>) {
-    match series {
-        SeriesPredicate::All => {}
-        SeriesPredicate::Equal(key, _)
-        | SeriesPredicate::NotEqual(key, _)
-        | SeriesPredicate::Match(key, _)
-        | SeriesPredicate::NotMatch(key, _) => {
-            keys.insert(key.clone());
-        }
-        SeriesPredicate::And(operands) | SeriesPredicate::Or(operands) => {
-            for operand in operands {
-                add_tag_keys(operand, keys);
-            }
-        }
-    }
 }

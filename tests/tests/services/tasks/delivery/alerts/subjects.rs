@@ -174,5 +174,5 @@ fn at_least_that_reaches_the_retention_gives_a_warning_and_a_notice() {
         site.texts(),
         [format!("Too hot: the alert is in trouble\n{warning}")]
     );
-    assert_eq!(site.sandbox.log().matches("would not notify").count(), 1);
+    assert_eq!(site.sandbox.log().matches("task has a warning").count(), 1);
 }

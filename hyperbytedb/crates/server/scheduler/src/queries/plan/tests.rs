@@ -280,15 +280,15 @@ fn run_of_totals_does_not_repeat_intervals_in_which_an_expired_value_may_have_he
     query.retained_since = 90 * DAY;
     assert_eq!(planned_days(&query), [Some(95..100), Some(95..99)]);
 
-    // Neither rewinding for late points nor losing the record makes a finished interval a new one.
-    query.last_run = Some(92 * DAY);
-    assert_eq!(planned_days(&query), [Some(95..100), Some(95..99)]);
+    // Losing the record does not make a finished interval a new one.
     let without_record = RunCandidate {
         last_run: None,
         ..query.clone()
     };
     let run = single_run(without_record, 100 * DAY).unwrap();
     assert_eq!(run.repeated, Some(95 * DAY..99 * DAY));
+
+    query.last_run = Some(92 * DAY);
 
     assert_eq!(planned_days(&query), [Some(92..100), None]);
 }

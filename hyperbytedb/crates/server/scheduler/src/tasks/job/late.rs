@@ -14,6 +14,8 @@ use crate::tasks::runner::{Execution, PlannedRun, RunCause};
 
 /// A pass tries this many runs in a row that have points but no results, before it leaps to the newest run.
 const MAX_EMPTY_TRIALS: u32 = 1000;
+/// A task that never succeeds must not collect them for ever.
+const MAX_OUTDATED_SOURCES: usize = 256;
 
 impl TaskJob {
     /// A request cannot be taken back, and an alert's run does nothing once a later one has stored its state.
@@ -33,8 +35,11 @@ impl TaskJob {
         if !follows_writes || self.stale.has_caused(writes) {
             return;
         }
-        if writes.is_outdated {
-            return self.report_outdated_source(writes, round.context);
+        if !writes.outdated_by.is_empty() {
+            if self.is_roll_up() && self.outdated_sources.len() < MAX_OUTDATED_SOURCES {
+                self.outdated_sources.push(writes.clone());
+            }
+            return;
         }
 
         let passed = TimeSpan::new(i64::MIN, self.latest_started_ns.saturating_sub(1));
@@ -62,23 +67,22 @@ impl TaskJob {
         let read = source
             .times
             .select(since_creation, |table| self.may_read(table));
-        let Some(points) = read
-            .spans()
-            .reduce(TimeSpan::hull)
-            .filter(|_| self.is_roll_up())
-        else {
+        let Some(points) = read.spans().reduce(TimeSpan::hull) else {
             return;
         };
 
         let runs = times.after(points.first).zip(times.after(points.last));
         if let Some((first_ns, last_ns)) = runs {
             let runs = self.runs(first_ns, last_ns);
-            let finding = outdated(
-                runs,
-                OutdatedReason::SourceOutdated,
-                footprint,
-                &context.engine,
-            );
+            let finding = Finding::Outdated(Outdated {
+                causes: source.outdated_by.clone(),
+                ..outdated(
+                    runs,
+                    OutdatedReason::SourceOutdated,
+                    footprint,
+                    &context.engine,
+                )
+            });
             let mut results = WrittenTimes::default();
             for table in footprint.writes.keys() {
                 results.add(table, [points]);
@@ -121,22 +125,34 @@ impl TaskJob {
                 .add_missed(TimeSpan::new(from_ns, first_ns - 1), context)
     }
 
+    /// Only the first run for a scheduled time reads the expired points that were kept for it.
+    pub(super) fn reads_expired(&self, run: &PlannedRun, engine: &Engine) -> bool {
+        let is_first = match &run.cause {
+            RunCause::Schedule { .. } => true,
+            RunCause::Repeat(step) => step.progress.is_missed,
+            RunCause::Request(_) => false,
+        };
+        is_first
+            && self
+                .kept_sources
+                .have_expired(Some(run.scheduled_for_ns), engine)
+    }
+
     /// Begins and ends passes, while no run is in progress.
     pub(super) fn update_passes(&mut self, round: &PlanningRound<'_>) {
-        self.stale.begin_passes(self.period_ns(), round);
-        for lane in [Lane::Recent, Lane::Old] {
-            let Some(pass) = self.stale.pass(lane) else {
-                continue;
-            };
+        if self.footprint.is_some() {
+            for source in std::mem::take(&mut self.outdated_sources) {
+                self.report_outdated_source(&source, round.context);
+            }
+        }
 
-            // Missed runs are stored before the schedule has passed them.
-            let missed = pass.progress.whole.filter(|_| pass.progress.is_missed);
-            let waits_for_schedule = missed
-                .is_some_and(|times| (self.newest_ns(round)..round.now_ns).contains(&times.last));
-            // A clock that starts in 1970 would find no run to repeat.
-            let is_halted =
-                lane == Lane::Old && (self.times.is_none() || round.now_ns < self.created_ns);
-            if !waits_for_schedule && !is_halted && self.next_repeat_ns(lane, round).is_none() {
+        self.stale
+            .begin_passes(self.period_ns(), self.newest_ns(round), round);
+        for lane in [Lane::Recent, Lane::Old] {
+            let waits_for_activation = lane == Lane::Old && self.times.is_none();
+            let has_ended =
+                self.stale.pass(lane).is_some() && self.next_repeat_ns(lane, round).is_none();
+            if has_ended && !waits_for_activation {
                 self.stale.end_step(lane, StepEnd::default(), round.context);
             }
         }
@@ -187,15 +203,12 @@ impl TaskJob {
         let pass = self.stale.pass(lane)?;
         let newest_ns = self.newest_ns(round);
         let step = TaskStep {
+            job: self.stale.job().clone(),
             lane,
             progress: pass.progress.clone(),
             has_arrivals: pass.has_arrivals,
             run_ns,
-            next_ns: self
-                .times
-                .as_ref()?
-                .after(run_ns)
-                .filter(|ns| *ns <= newest_ns),
+            next_ns: self.times.as_ref()?.after(run_ns),
             newest_ns,
             offset_ns: self.offset_ns,
             repeatable_after_ns: self.repeatable_after_ns,
@@ -235,12 +248,12 @@ impl TaskJob {
                 }
                 (
                     last_ns,
-                    Some(outdated(
+                    Some(Finding::Outdated(outdated(
                         self.runs(step.run_ns, last_ns),
                         reason,
                         &trial,
                         &context.engine,
-                    )),
+                    ))),
                 )
             }
             StepVerdict::Repeat => (
@@ -294,7 +307,14 @@ impl TaskJob {
                 .report_writes(writes, self.due_ns(run_ns));
         }
         // The error may quote a value, so only the record of the run has it.
-        let failed = |reason| outdated(times, reason, &execution.footprint, &context.engine);
+        let failed = |reason| {
+            Finding::Outdated(outdated(
+                times,
+                reason,
+                &execution.footprint,
+                &context.engine,
+            ))
+        };
         let finding = match &execution.result {
             Ok(()) => Finding::Computed(times, None),
             Err(failure) if failure.may_succeed_later => failed(OutdatedReason::Failing),
@@ -305,22 +325,27 @@ impl TaskJob {
             execution.footprint.read_from_ns().is_none() && !execution.may_succeed_later();
         let end = StepEnd {
             reached_ns: Some(if is_hopeless { step.newest_ns } else { run_ns }),
+            outdated_results: if finding.is_outdated() {
+                results.clone()
+            } else {
+                WrittenTimes::default()
+            },
             findings: vec![finding],
             results,
-            ..StepEnd::default()
         };
         self.stale.end_step(step.lane, end, context);
     }
 }
 
 /// An entry of the ledger, which ends when the last point that its runs read has expired.
-fn outdated(times: TimeSpan, reason: OutdatedReason, run: &Footprint, engine: &Engine) -> Finding {
+fn outdated(times: TimeSpan, reason: OutdatedReason, run: &Footprint, engine: &Engine) -> Outdated {
     let duration_ns = engine.with_schema(|schema| run.shortest_duration_ns(schema));
-    Finding::Outdated(Outdated {
+    Outdated {
         times,
         measurement: None,
         reason,
         error: None,
         until_ns: times.last.saturating_add(duration_ns),
-    })
+        causes: Vec::new(),
+    }
 }

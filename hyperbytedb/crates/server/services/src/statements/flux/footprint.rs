@@ -169,14 +169,13 @@ impl Footprint {
         })
     }
 
-    /// How much later the ranges would have to begin for none of their points to have expired.
+    /// How much later the ranges would have to begin for none of their points to have expired. `readable_ns` gives the
+    /// earliest time that the run can read in a policy.
     #[must_use]
-    pub fn expired_length_ns(&self, schema: &Schema, now_ns: i64) -> i64 {
+    pub fn expired_length_ns(&self, schema: &Schema, readable_ns: impl Fn(&Policy) -> i64) -> i64 {
         let length_ns = |read: &BucketRead| {
             let intact_ns = read.policy(schema).map_or(i64::MAX, |policy| {
-                policy
-                    .cutoff(now_ns)
-                    .max(policy.expired_before_ns.unwrap_or(i64::MIN))
+                readable_ns(policy).max(policy.expired_before_ns.unwrap_or(i64::MIN))
             });
             intact_ns.saturating_sub(read.times.first)
         };

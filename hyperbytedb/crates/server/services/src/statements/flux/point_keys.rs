@@ -7,6 +7,9 @@ use arrow_array::Array;
 use flux::Points;
 use storage::PolicyName;
 
+/// Beyond this, a repeat may briefly replace a later run's values, until that run is repeated too.
+const MAX_KEYS: usize = 400_000;
+
 /// Only hashes are kept, so that the set takes less memory than the values.
 #[derive(Debug, Default)]
 pub struct PointKeys(HashSet<u64>);
@@ -46,22 +49,32 @@ impl PointKeys {
         self.0.is_empty()
     }
 
+    /// Returns false if this set is full, and so may lack values.
     #[must_use]
     pub fn is_subset(&self, other: &Self) -> bool {
-        self.0.is_subset(&other.0)
+        self.0.len() < MAX_KEYS && self.0.is_subset(&other.0)
     }
 
     pub(super) fn add(&mut self, policy: PolicyName<'_>, written: &[Points]) {
         for points in written {
             for (field, values) in &points.fields {
-                self.0.extend(keys(policy, points, field, values).flatten());
+                let room = MAX_KEYS - self.0.len();
+                self.0
+                    .extend(keys(policy, points, field, values).flatten().take(room));
             }
         }
     }
 
-    /// The values that are not in this set; `None` if that is all of them.
-    pub(super) fn others(&self, policy: PolicyName<'_>, written: &[Points]) -> Option<Vec<Points>> {
-        if self.is_empty() {
+    /// The values from `from_ns` on that are not in this set; `None` if that is all of them.
+    pub(super) fn others(
+        &self,
+        policy: PolicyName<'_>,
+        written: &[Points],
+        from_ns: i64,
+    ) -> Option<Vec<Points>> {
+        let has_earlier =
+            |points: &Points| points.times.values().iter().any(|time| *time < from_ns);
+        if self.is_empty() && (from_ns == i64::MIN || !written.iter().any(has_earlier)) {
             return None;
         }
 
@@ -70,8 +83,9 @@ impl PointKeys {
         for points in written {
             for (field, values) in &points.fields {
                 let mut are_kept = Vec::with_capacity(values.len());
-                for key in keys(policy, points, field, values) {
-                    let is_left_out = key.is_some_and(|key| self.0.contains(&key));
+                for (key, time) in keys(policy, points, field, values).zip(points.times.values()) {
+                    let is_left_out =
+                        key.is_some_and(|key| *time < from_ns || self.0.contains(&key));
                     has_left_out |= is_left_out;
                     are_kept.push(key.is_some() && !is_left_out);
                 }

@@ -28,6 +28,9 @@ use super::task::TaskRun;
 use crate::statements::service::QueryService;
 use crate::write::{WriteDestination, WriteError};
 
+/// A point that expires sooner than this may be rejected by the time it is written.
+const EXPIRY_MARGIN_NS: i64 = 60_000_000_000;
+
 pub struct NodeStorage<'a> {
     service: &'a QueryService,
     identity: &'a Identity,
@@ -310,9 +313,18 @@ impl Storage for NodeStorage<'_> {
     fn write(&self, bucket: &BucketRef, points: &[Points]) -> flux::Result<()> {
         let bucket = self.grant(bucket, Access::Write)?;
         let name = bucket.policy_name();
-        let kept = self
-            .task
-            .and_then(|task| task.left_out.others(name, points));
+        let kept = self.task.and_then(|task| {
+            let from_ns = if task.omits_expired && bucket.duration_ns > 0 {
+                self.service
+                    .engine
+                    .now_ns()
+                    .saturating_sub(bucket.duration_ns)
+                    .saturating_add(EXPIRY_MARGIN_NS)
+            } else {
+                i64::MIN
+            };
+            task.left_out.others(name, points, from_ns)
+        });
         let points = kept.as_deref().unwrap_or(points);
         if let Some(task) = self.task {
             let mut footprint = task.footprint.lock();

@@ -36,6 +36,8 @@ pub struct TaskRun {
     pub left_out: PointKeys,
     /// True if it also reads the expired points that were kept for it.
     pub reads_expired: bool,
+    /// True if it leaves out the points that are too old for their bucket, which would otherwise fail it.
+    pub omits_expired: bool,
     pub footprint: Arc<Mutex<Footprint>>,
     pub notifier: Arc<Notifier>,
     /// Set once the script's alert has a new state, even if the run fails afterwards.
