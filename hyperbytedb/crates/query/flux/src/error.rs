@@ -76,9 +76,16 @@ impl Error {
     /// The error for any other result that does not fit the type of its integers.
     #[cold]
     pub(crate) fn integer_overflow(operation: &str, kind: Type) -> Self {
+        // Such a result is negative, and floats would lose the nanoseconds of a difference of times.
+        let exact_advice = if operation == "-" && kind == Type::UInt {
+            "it is negative, so subtract signed integers, as in int(v: a) - int(v: b). If a value is 2^63 or more, "
+        } else {
+            ""
+        };
+
         Self::script(format!(
-            "the result of {operation} does not fit the 64 bits of the type {}: convert the integers first, with toFloat() \
-             or with float() in map()",
+            "the result of {operation} does not fit the 64 bits of the type {}: {exact_advice}convert the integers first, \
+             with toFloat() or with float() in map()",
             kind.name()
         ))
     }

@@ -42,6 +42,20 @@ fn overflow_fails_and_its_advice_works() {
 }
 
 #[test]
+fn negative_difference_of_unsigned_values_advises_int_which_is_exact() {
+    let script = |to: &str| {
+        format!(
+            "array.from(rows: [{{a: 2020-01-01T00:00:00.000000001Z, b: 2021-01-01T00:00:00Z}}])
+            |> map(fn: (r) => ({{x: {to}(v: r.a) - {to}(v: r.b)}}))"
+        )
+    };
+
+    let error = error(&script("uint")).to_string();
+    assert!(error.contains("as in int(v: a) - int(v: b)"), "{error}");
+    assert_eq!(cells(&script("int"), "x"), "-31622399999999999");
+}
+
+#[test]
 fn null_and_branch_that_is_not_taken_never_overflow() {
     let rows = "array.from(rows: [{rx: uint(v: 1000), tx: uint(v: 1500)}, {rx: uint(v: 9), tx: uint(v: 2)}])";
     for (steps, expected) in [
