@@ -2,7 +2,7 @@
 //!
 //! ClickHouse computes the selected expressions before it fills, and gives the added rows the default of each type. So
 //! `extract(epoch FROM t)` would be 0 there. That default is right only for an expression that also needs an aggregate
-//! or a field, which an added row lacks.
+//! or a field, which an added row lacks, and for a test for null, which tells the added rows from the others.
 
 use sql_protocol::{ColumnType, EngineError};
 use sql_syntax::TokenKind;
@@ -48,7 +48,11 @@ pub(super) fn check(
 
     for item in items
         .iter()
-        .filter(|item| !is_filled(outline, select, item))
+        .filter(|item| !is_filled(outline, select, key, item))
+        .filter(|item| {
+            tested_for_null(outline, item.expression.clone())
+                .is_none_or(|operand| !is_key(&operand) && !is_time(&operand))
+        })
     {
         let found = origins(
             outline,
@@ -71,29 +75,50 @@ pub(super) fn check(
 }
 
 /// Returns true if the added rows get a value for the item: as a filled key, as a sort key before one, or because
-/// `INTERPOLATE` names it.
-fn is_filled(outline: &Outline<'_>, select: &Select, item: &Item<'_>) -> bool {
-    let mut keys = outline.split(select.clause(Clause::OrderBy).unwrap_or_default());
-    while keys
-        .pop_if(|key| FilledKey::parse(outline, key.clone()).is_none())
-        .is_some()
-    {}
-    let is_key = keys.into_iter().any(|key| {
+/// `INTERPOLATE` covers it.
+fn is_filled(outline: &Outline<'_>, select: &Select, filled: &FilledKey, item: &Item<'_>) -> bool {
+    let keys = outline.split(select.clause(Clause::OrderBy).unwrap_or_default());
+    let last_filled = keys
+        .iter()
+        .rposition(|key| FilledKey::parse(outline, key.clone()).is_some());
+    let position = keys.into_iter().position(|key| {
         let key = sort_expression(outline, key);
         let definition = key_definition(outline, select, &key);
         [key, definition]
             .iter()
             .any(|it| is_same(outline, it, &item.expression))
     });
+    if position.is_some() && position <= last_filled {
+        return true;
+    }
+
+    let Some(list) = select.clause(Clause::Interpolate) else {
+        return false;
+    };
+    if list.is_empty() {
+        // This repeats all columns but the sort keys. The rows that `FROM` adds at the start have nothing to repeat.
+        return position.is_none() && filled.from.is_none();
+    }
 
     let name = item
         .alias
         .clone()
         .or_else(|| outline.column(item.expression.clone()));
-    let interpolated = select
-        .clause(Clause::Interpolate)
-        .and_then(|list| outline.elements(list));
-    is_key || (interpolated.iter().flatten()).any(|it| outline.name(it.start) == name)
+    (outline.elements(list).iter().flatten()).any(|it| outline.name(it.start) == name)
+}
+
+/// What precedes the `IS NULL` or `IS NOT NULL` at the end of an expression.
+fn tested_for_null(outline: &Outline<'_>, expression: Span) -> Option<Span> {
+    let expression = outline.without_brackets(expression);
+    [&["is", "null"][..], &["is", "not", "null"]]
+        .into_iter()
+        .find_map(|words| {
+            let end = expression.end.checked_sub(words.len())?;
+            let has_words = (end..)
+                .zip(words)
+                .all(|(index, word)| outline.is_keyword(index, word));
+            (has_words && end > expression.start).then_some(expression.start..end)
+        })
 }
 
 /// The repetitions of the key in an expression, and the names outside them.

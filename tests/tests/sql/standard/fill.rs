@@ -250,6 +250,8 @@ fn expression_of_the_key_is_refused_and_works_outside_a_subquery(databases: &Dat
             "SELECT toDate(time) AS t, toYear(t) AS y FROM m ORDER BY t WITH FILL, y INTERPOLATE",
             "SELECT toDate(time) AS t, toStartOfMonth(time), count() FROM m GROUP BY ALL ORDER BY t WITH FILL",
             "SELECT id, id * 2 FROM m ORDER BY id WITH FILL TO 50",
+            "SELECT id, id + 2 AS k FROM m ORDER BY id WITH FILL FROM -5 INTERPOLATE",
+            "SELECT id, id > 2 AND id IS NOT NULL FROM m ORDER BY id WITH FILL TO 50",
         ],
     );
 
@@ -267,6 +269,9 @@ fn expression_that_an_added_row_can_have_is_not_refused(databases: &Databases) {
         ("min(time)", "t WITH FILL", json!(null)),
         ("id * toDayOfMonth(t)", "t WITH FILL", json!(null)),
         ("lag(id) OVER (ORDER BY t)", "t WITH FILL", json!(null)),
+        ("toYear(t)", "t WITH FILL INTERPOLATE", json!(2026)),
+        ("toYear(t)", "t WITH FILL INTERPOLATE LIMIT 5", json!(2026)),
+        ("t IS NOT NULL", "t WITH FILL", json!(0)),
         ("toYear(t)", "x DESC, t WITH FILL", json!(2026)),
         (
             "toDayOfMonth(t)",
