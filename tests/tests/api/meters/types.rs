@@ -77,6 +77,51 @@ fn result_of_any_query_takes_the_type_of_its_shard_group_or_is_refused_with_advi
     assert_eq!(exported_totals(client)[2], "peak=9007199254740993i");
 }
 
+#[test]
+fn difference_of_unsigned_values_keeps_an_unsigned_field_or_is_refused_with_advice_that_works() {
+    let sandbox = sandbox().with("write", "unsigned_integers", "true");
+    let node = sandbox.start();
+    let client = node.client();
+    create_database(client, "INF");
+    write_total(client, "d=1u", -2 * WEEK_HOURS);
+    write(client, &[("m a=3u,b=8u", -48), ("m a=9u,b=2u", 1)]);
+
+    let (state, warning) = start_query(client, "q", "max(a) - max(b) AS d, max(a) - 1 AS new");
+
+    assert_eq!(state, "incomplete");
+    assert_eq!(exported_totals(client), ["d=1u", "d=7u,new=8i"]);
+
+    let _changed = client.query(
+        "",
+        advice::find(warning.as_str().unwrap(), "ALTER MEASUREMENT"),
+    );
+    backfill(client, "BACKFILL CONTINUOUS QUERY q ON db");
+    assert_eq!(
+        values(client, "SELECT d FROM archive.used"),
+        json!([[1], [-5], [7]])
+    );
+}
+
+#[test]
+fn difference_of_unsigned_values_keeps_the_unsigned_field_into_which_a_client_selects_it() {
+    let sandbox = sandbox().with("write", "unsigned_integers", "true");
+    let node = sandbox.start();
+    let client = node.client();
+    create_database(client, "INF");
+    write_total(client, "d=1u", 0);
+    write(
+        client,
+        &[("m a=3u", 1), ("m a=5u", 2), ("m a=9u", WEEK_HOURS + 1)],
+    );
+
+    let written = values(client, "SELECT difference(a) AS d INTO archive.used FROM m");
+    assert_eq!(written, json!([[2]]));
+    assert_eq!(exported_totals(client), ["d=1u", "d=2u", "d=4u"]);
+
+    let copy = client.query_error("db", "SELECT a::integer AS d INTO archive.used FROM m");
+    assert!(copy.contains("field type conflict"), "{copy}");
+}
+
 fn correct(sandbox: &Sandbox, url: &str, statement: &str, flags: &[&str]) -> (bool, String) {
     let mut command = sandbox.command(&["correct", "--url", url, "--db", "db", statement]);
     let output = command.args(flags).output().unwrap();

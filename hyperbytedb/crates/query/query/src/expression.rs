@@ -63,7 +63,7 @@ pub(crate) fn compare_with_number(
     let len = values.len();
     let column = Operand::Column(Column::from_array(values).unwrap_or(Column::Null(len)));
     let mut evaluation = Evaluation::new(len, IntegerResults::Always);
-    match evaluate_binary(op, &column, &number, &mut evaluation) {
+    match evaluate_binary(op, &column, &number, false, &mut evaluation) {
         Operand::Column(Column::Boolean(mask)) => mask.into_parts().0,
         _ => BooleanBuffer::new_unset(len),
     }
@@ -81,7 +81,7 @@ pub struct Expression {
 enum IntegerResults {
     /// As in a condition.
     Always,
-    /// As in a select list, where the quotient of two signed integers is a float.
+    /// As in a select list, where the quotient of two integers is a float, unless either comes from unsigned values.
     ExceptQuotients,
     /// For the rows of a condition that overflow.
     Never,
@@ -133,6 +133,8 @@ enum ExprNode {
         op: BinaryOp,
         /// The left and right operands.
         operands: Box<(ExprNode, ExprNode)>,
+        /// Whether an operand comes from unsigned values, even if it is signed. Only set in a select list.
+        is_from_unsigned: bool,
     },
 }
 
@@ -167,17 +169,20 @@ impl Operand {
 pub type ColumnLookup<'a> = dyn FnMut(&str, Option<DataType>) -> Option<usize> + 'a;
 
 impl Expression {
-    /// Compiles an item of a select list.
+    /// Compiles an item of a select list. `from_unsigned` tells for each column whether it comes from unsigned values.
     ///
     /// # Errors
     /// [`QueryError::Invalid`] for an expression that cannot be computed per row: wildcards, aggregates that were not
     /// replaced, invalid regular expressions.
     pub fn compile_select(
         expr: &Expr,
+        from_unsigned: &[bool],
         lookup: &mut ColumnLookup<'_>,
     ) -> Result<Expression, QueryError> {
+        let mut node = ExprNode::build(expr, lookup)?;
+        node.mark_unsigned(from_unsigned);
         Ok(Expression {
-            node: ExprNode::build(expr, lookup)?,
+            node,
             integers: IntegerResults::ExceptQuotients,
         })
     }
@@ -251,6 +256,24 @@ impl ExprNode {
         }
     }
 
+    /// Marks the operators that depend on one of the marked `columns`. Returns true if this node does.
+    fn mark_unsigned(&mut self, columns: &[bool]) -> bool {
+        let mark = |child: &mut ExprNode| ensure_stack(|| child.mark_unsigned(columns));
+        match self {
+            ExprNode::Column(index) => columns[*index],
+            ExprNode::Math(_, args) => args.iter_mut().fold(false, |any, arg| any | mark(arg)),
+            ExprNode::Binary {
+                operands,
+                is_from_unsigned,
+                ..
+            } => {
+                *is_from_unsigned = mark(&mut operands.0) | mark(&mut operands.1);
+                *is_from_unsigned
+            }
+            ExprNode::Literal(_) | ExprNode::Regex(_) | ExprNode::Cast(..) => false,
+        }
+    }
+
     fn build(expr: &Expr, lookup: &mut ColumnLookup<'_>) -> Result<ExprNode, QueryError> {
         Ok(match expr {
             Expr::VarRef { name, cast } => match lookup(name, *cast) {
@@ -270,6 +293,7 @@ impl ExprNode {
                     ensure_stack(|| ExprNode::build(lhs, lookup))?,
                     ensure_stack(|| ExprNode::build(rhs, lookup))?,
                 )),
+                is_from_unsigned: false,
             },
             Expr::Call { name, args }
                 if let (INTEGER_CAST | UNSIGNED_CAST, [number]) = (name.as_str(), &args[..]) =>
@@ -317,14 +341,18 @@ impl ExprNode {
                 let number = ensure_stack(|| number.evaluate(columns, evaluation));
                 Operand::Column(number.into_column(len).cast(*to))
             }
-            ExprNode::Binary { op, operands } => {
+            ExprNode::Binary {
+                op,
+                operands,
+                is_from_unsigned,
+            } => {
                 let (lhs, rhs) = &**operands;
                 let left = ensure_stack(|| lhs.evaluate(columns, evaluation));
                 if let ExprNode::Regex(pattern) = rhs {
                     return binary::evaluate_regex(*op, &left, pattern, len);
                 }
                 let right = ensure_stack(|| rhs.evaluate(columns, evaluation));
-                evaluate_binary(*op, &left, &right, evaluation)
+                evaluate_binary(*op, &left, &right, *is_from_unsigned, evaluation)
             }
         }
     }

@@ -9,6 +9,9 @@ pub(super) mod predicate;
 mod size;
 pub(super) mod sources;
 pub(super) mod types;
+mod unsigned;
+
+use std::collections::BTreeSet;
 
 use influxql::ast::{DataType, Expr, Fill, MeasurementName, SelectStatement, Source};
 use influxql::{
@@ -52,6 +55,9 @@ pub struct SelectPlan {
     /// The fields of a condition that tests the values that hold, with their types. Empty if the condition concerns only
     /// tags and the field of all functions, so that each point can be tested by itself.
     pub held_condition_fields: Vec<(String, Option<DataType>)>,
+    /// The columns of subqueries whose signed integers are computed from unsigned ones. A column that the select list
+    /// casts with `::integer` is not among them.
+    pub signed_inputs: BTreeSet<String>,
     pub limit: u64,
     pub offset: u64,
     pub slimit: u64,
@@ -177,17 +183,7 @@ impl Planner<'_> {
         is_outermost: bool,
     ) -> Result<SelectPlan, QueryError> {
         let (mut condition, time) = self.split_time_range(select)?;
-
-        let mut statement = select.with_sources(Vec::new());
-        for field in &mut statement.fields {
-            field.expr = reduce_field(&field.expr);
-            rewrite_distinct(&mut field.expr);
-        }
-        statement.dimensions = select
-            .dimensions
-            .iter()
-            .map(influxql::reduce_dimension)
-            .collect();
+        let mut statement = reduced(select);
 
         // A subquery looks up its own names. This statement sees only its result.
         let field_names = fields::referenced_names(&statement, condition.as_ref());
@@ -206,6 +202,7 @@ impl Planner<'_> {
             None => None,
         };
 
+        let signed_inputs = unsigned::signed_inputs(&statement, &sources);
         let source_columns = types::SourceColumns::from_sources(&sources);
         for field in &mut statement.fields {
             source_columns.check_system_names(&field.expr, false)?;
@@ -241,6 +238,7 @@ impl Planner<'_> {
             hold_limit_ns: statement.fill.hold_limit_ns(),
             series_tags,
             held_condition_fields: Vec::new(),
+            signed_inputs,
             limit: statement.limit,
             offset: statement.offset,
             slimit: statement.slimit,
@@ -261,6 +259,21 @@ impl Planner<'_> {
         self.budget.add_inputs(&select_plan)?;
         Ok(select_plan)
     }
+}
+
+/// A copy of the statement without its sources, in which constants are folded and `DISTINCT` is a call.
+fn reduced(select: &SelectStatement) -> SelectStatement {
+    let mut statement = select.with_sources(Vec::new());
+    for field in &mut statement.fields {
+        field.expr = reduce_field(&field.expr);
+        rewrite_distinct(&mut field.expr);
+    }
+    statement.dimensions = select
+        .dimensions
+        .iter()
+        .map(influxql::reduce_dimension)
+        .collect();
+    statement
 }
 
 /// How the buckets in which a function has no value are filled.
@@ -349,6 +362,7 @@ impl SelectPlan {
             dimensions: self.dimensions.clone(),
             series_tags: self.series_tags.clone(),
             held_condition_fields: self.held_condition_fields.clone(),
+            signed_inputs: self.signed_inputs.clone(),
             ..*self
         }
     }

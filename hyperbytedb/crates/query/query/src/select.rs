@@ -294,18 +294,7 @@ fn run_functions<'a>(
         .map(result_type)
         .chain(aux.iter().map(|column| Ok(column.data_type)))
         .collect::<Result<_, _>>()?;
-    let outputs: Vec<Expression> = rewritten
-        .iter()
-        .map(|expr| {
-            Expression::compile_select(expr, &mut |name, cast| {
-                let call = parse_placeholder(name).filter(|call| *call < calls.len());
-                call.or_else(|| {
-                    let index = aux.find(name, |column| column.data_type == cast);
-                    index.map(|index| calls.len() + index)
-                })
-            })
-        })
-        .collect::<Result<_, _>>()?;
+    let outputs = compile_outputs(select, &rewritten, &calls, &aux)?;
 
     let grouping = Grouping {
         time: scope.time,
@@ -336,6 +325,36 @@ fn run_functions<'a>(
         budget: scan_context.budget.clone(),
     };
     Ok(assembler.into_blocks(groups, outputs))
+}
+
+/// Compiles expressions in which placeholders stand for the `calls`. Their columns are those of the calls, and then `aux`.
+fn compile_outputs(
+    select: &SelectPlan,
+    expressions: &[Expr],
+    calls: &[Expr],
+    aux: &DistinctList<ColumnRequest>,
+) -> Result<Vec<Expression>, QueryError> {
+    let from_unsigned: Vec<bool> = calls
+        .iter()
+        .map(|call| select.is_from_unsigned(call))
+        .chain(
+            aux.iter()
+                .map(|column| select.is_input_from_unsigned(&column.name, column.data_type)),
+        )
+        .collect();
+
+    expressions
+        .iter()
+        .map(|expr| {
+            Expression::compile_select(expr, &from_unsigned, &mut |name, cast| {
+                let call = parse_placeholder(name).filter(|call| *call < calls.len());
+                call.or_else(|| {
+                    let index = aux.find(name, |column| column.data_type == cast);
+                    index.map(|index| calls.len() + index)
+                })
+            })
+        })
+        .collect()
 }
 
 /// For each tag that `INTO` writes, the index of its auxiliary column.

@@ -38,6 +38,8 @@ pub struct SelectIntoPart<'a> {
     pub changes_types: bool,
     /// The columns that depend on an `increase()` whose type the statement leaves open.
     pub totals: BTreeSet<String>,
+    /// The columns whose signed integers are computed from unsigned ones.
+    pub signed_results: BTreeSet<String>,
 }
 
 /// Executes a `SELECT … INTO` and passes its rows to `visit`, which writes them. `target_group_ns` is the shard duration
@@ -71,6 +73,7 @@ pub fn execute_into(
             },
             changes_types: false,
             totals,
+            signed_results: combined_plan.signed_results(),
         });
     }
 
@@ -79,31 +82,23 @@ pub fn execute_into(
     for (measurement, sources) in split_by_measurement(statement, schema, context)? {
         context.check()?;
         let single_statement = restrict_statement(statement, sources);
-        let (periods, floats) = match plan(&single_statement, schema, context) {
-            Ok(single_plan) => (
-                type_periods(&single_plan, target_group_ns, schema, context)?,
-                float_fields(
-                    &single_statement,
-                    &single_plan,
-                    &measurement,
-                    schema,
-                    context,
-                ),
-            ),
-            Err(_) => (vec![ALL_TIMES], FloatFields::new()),
-        };
-
-        let plan_period = |period| plan_within(&single_statement, schema, context, period);
-        let plans: Vec<_> = periods
-            .into_iter()
-            .map(|period| (period, plan_period(period)))
-            .collect();
+        let (floats, plans) = plan_periods(
+            &single_statement,
+            &measurement,
+            target_group_ns,
+            schema,
+            context,
+        )?;
         parts.push((measurement, floats, plans));
     }
 
     for (measurement, floats, plans) in parts {
         context.check()?;
         for (index, (period, period_plan)) in plans.into_iter().enumerate() {
+            let signed_results = period_plan
+                .as_ref()
+                .unwrap_or(&combined_plan)
+                .signed_results();
             let output =
                 match period_plan.and_then(|period_plan| run_plan(&period_plan, reader, context)) {
                     // `mean(value)` must skip a measurement whose `value` is a string, as it does in a plain `SELECT`.
@@ -120,10 +115,38 @@ pub fn execute_into(
                 float_fields: floats.clone(),
                 changes_types: index > 0,
                 totals: totals.clone(),
+                signed_results,
             })?;
         }
     }
     Ok(())
+}
+
+/// A period, and the plan of a statement within it.
+type PeriodPlan = (TimeSpan, Result<SelectPlan, QueryError>);
+
+/// Plans a statement that reads one `measurement` for each of its [`type_periods`]. Also returns its [`float_fields`].
+fn plan_periods(
+    statement: &SelectStatement,
+    measurement: &str,
+    target_group_ns: Option<i64>,
+    schema: &dyn SchemaView,
+    context: &QueryContext,
+) -> Result<(FloatFields, Vec<PeriodPlan>), QueryError> {
+    let (periods, floats) = match plan(statement, schema, context) {
+        Ok(single_plan) => (
+            type_periods(&single_plan, target_group_ns, schema, context)?,
+            float_fields(statement, &single_plan, measurement, schema, context),
+        ),
+        Err(_) => (vec![ALL_TIMES], FloatFields::new()),
+    };
+
+    let plan_period = |period| plan_within(statement, schema, context, period);
+    let plans = periods
+        .into_iter()
+        .map(|period| (period, plan_period(period)))
+        .collect();
+    Ok((floats, plans))
 }
 
 /// Finds [`SelectIntoPart::totals`]. Only the plan has the columns of wildcards, and only the statement tells which casts

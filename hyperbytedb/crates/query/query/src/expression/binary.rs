@@ -36,11 +36,12 @@ impl<T: ArrowPrimitiveType> Numbers<T> {
     }
 }
 
-/// Applies `op` row by row.
+/// Applies `op` row by row. `is_from_unsigned` is true if an operand comes from unsigned values.
 pub(super) fn evaluate_binary(
     op: BinaryOp,
     lhs: &Operand,
     rhs: &Operand,
+    is_from_unsigned: bool,
     evaluation: &mut Evaluation,
 ) -> Operand {
     use DataType::{Boolean, Float, Integer, String, Unsigned};
@@ -56,7 +57,7 @@ pub(super) fn evaluate_binary(
             let gives_float = match evaluation.integers {
                 IntegerResults::Always => false,
                 IntegerResults::ExceptQuotients => {
-                    op == BinaryOp::Div && left == Integer && right == Integer
+                    op == BinaryOp::Div && left == Integer && right == Integer && !is_from_unsigned
                 }
                 IntegerResults::Never => is_arithmetic(op),
             };

@@ -30,10 +30,14 @@ pub(super) fn run_raw<'a>(
         return Ok(Box::new(std::iter::empty()));
     }
 
+    let from_unsigned: Vec<bool> = requested_columns
+        .iter()
+        .map(|column| select.is_input_from_unsigned(&column.name, column.data_type))
+        .collect();
     let outputs: Vec<Expression> = expressions
         .iter()
         .map(|expr| {
-            Expression::compile_select(expr, &mut |name, cast| {
+            Expression::compile_select(expr, &from_unsigned, &mut |name, cast| {
                 requested_columns.find(name, |column| column.data_type == cast)
             })
         })

@@ -65,6 +65,40 @@ fn differences_of_unsigned_values_are_signed_also_in_subqueries_and_conditions()
 }
 
 #[test]
+fn quotient_is_an_integer_if_either_side_comes_from_unsigned_values() {
+    let db = database(&[
+        [Unsigned(8000), Unsigned(3001)],
+        [Unsigned(1000), Unsigned(1500)],
+    ]);
+    let subquery = "(SELECT a - b AS d FROM m)";
+    for (select, source, expected) in [
+        ("(a - b) / 1024", "m", "[[1,4],[2,0]]"),
+        ("abs(a - b) * 2 / 3 / 2", "m", "[[1,1666],[2,166]]"),
+        ("10000 / (a - b)", "m", "[[1,2],[2,-20]]"),
+        ("(max(a) - max(b)) / 1024", "m", "[[0,4]]"),
+        ("difference(a) / 16", "m", "[[2,-437]]"),
+        ("d / 1024", subquery, "[[1,4],[2,0]]"),
+        ("sum(d) / 1024", subquery, "[[0,4]]"),
+        (
+            "d / 8",
+            &format!("(SELECT * FROM {subquery})"),
+            "[[1,624],[2,-62]]",
+        ),
+        // These are signed in InfluxDB too.
+        (
+            "(a::integer - b::integer) / 8",
+            "m",
+            "[[1,624.875],[2,-62.5]]",
+        ),
+        ("d::integer / 8", subquery, "[[1,624.875],[2,-62.5]]"),
+        ("count(d) / 4", subquery, "[[0,0.5]]"),
+    ] {
+        let text = format!("SELECT {select} FROM {source}");
+        assert_eq!(rows(&db, &text), expected, "{text}");
+    }
+}
+
+#[test]
 fn spread_and_non_negative_difference_of_unsigned_values_stay_unsigned() {
     let db = database(&[[Unsigned(0), Null], [Unsigned(u64::MAX), Null]]);
     for call in ["spread(a)", "non_negative_difference(a)"] {

@@ -256,6 +256,8 @@ impl<'a> IntoWriter<'a> {
         if let Some(destination) = &mut self.destination {
             let options = &mut destination.options;
             options.widen_integers |= part.widens_integers;
+            Arc::make_mut(options.signed_results.get_or_insert_default())
+                .extend(part.signed_results.iter().cloned());
             // A client's statement has no later steps, so it stores the types that it has computed.
             if self.permit.is_none() {
                 Arc::make_mut(options.expected_floats.get_or_insert_default())

@@ -47,6 +47,10 @@ pub struct WriteOptions {
     /// It names the fields that are totals of meters. These begin a shard group as floats, unless they are integers
     /// both here and in the field's nearest group.
     pub own_totals: Option<Arc<BTreeSet<String>>>,
+    /// The fields whose signed integers are computed from unsigned ones. They are stored as unsigned if the field is so in
+    /// their shard group, or in the nearest one while theirs has no values. A query reads only one of the two types, so
+    /// a change of type would hide the earlier results.
+    pub signed_results: Option<Arc<BTreeSet<String>>>,
     /// The fields that may get floats in other batches of the same write. They count as float fields already, so that
     /// whether an integer is widened does not depend on where a batch ends.
     pub expected_floats: Option<Arc<FloatFields>>,
@@ -154,6 +158,7 @@ impl Engine {
         // A gap in a roll-up, an alert's state or a migration would go unnoticed, and no client would repeat the points.
         target.limits_series_memory = !options.is_job_result && target.earlier_version.is_none();
         target.own_totals = options.own_totals;
+        target.signed_results = options.signed_results;
         target.expected_floats = options.expected_floats;
         if options.ignores_write_window {
             target.policy.past_limit_ns = 0;

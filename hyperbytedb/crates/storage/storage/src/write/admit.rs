@@ -307,6 +307,7 @@ fn resolve_type_conflicts(
             shard_duration_ns: target.policy.shard_duration_ns,
             widen_integers: target.widen_integers,
             own_totals: target.own_totals.as_deref(),
+            signed_results: target.signed_results.as_deref(),
             expected_floats: target
                 .expected_floats
                 .as_ref()

@@ -43,6 +43,8 @@ pub(crate) struct WriteTarget {
     pub widen_integers: bool,
     /// Set if the node writes its own results. See [`crate::WriteOptions::own_totals`].
     pub own_totals: Option<Arc<BTreeSet<String>>>,
+    /// See [`crate::WriteOptions::signed_results`].
+    pub signed_results: Option<Arc<BTreeSet<String>>>,
     /// The fields that get floats in other batches of the same write.
     pub expected_floats: Option<Arc<FloatFields>>,
     /// The version of the rows, if a migration copies them, or if it was reserved.
@@ -205,6 +207,7 @@ impl WriteTarget {
             measurements: database.measurement_names.clone(),
             widen_integers: state.config.widen_integers,
             own_totals: None,
+            signed_results: None,
             expected_floats: None,
             earlier_version: None,
             limits_series_memory: false,

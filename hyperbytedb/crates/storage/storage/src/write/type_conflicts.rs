@@ -3,7 +3,8 @@
 //! **Only values have a type. A point is refused only if its shard group has values of the field, and none of its type.**
 //! So a column without values refuses nothing, a refused point sets no type, and a group with several types takes each
 //! of them. A declared type comes before this rule, and `widen_integers` lets integers pass as floats. The results of a
-//! continuous query are the other exception: they are converted where [`adopted_type`] allows it.
+//! continuous query are the other exception: they are converted where [`adopted_type`] allows it. So are the
+//! [signed results](crate::WriteOptions::signed_results) of any statement, which even an empty group may refuse.
 //!
 //! Until the first values of a group are visible, a [`TypeClaim`] stands for them. A write whose fields have never had
 //! another type is not checked and claims nothing. If it races with another type, the group has both, as it may after a
@@ -32,6 +33,8 @@ pub(super) struct TypeRules<'a> {
     pub widen_integers: bool,
     /// Set if the node writes its own results. See [`crate::WriteOptions::own_totals`].
     pub own_totals: Option<&'a BTreeSet<String>>,
+    /// See [`crate::WriteOptions::signed_results`].
+    pub signed_results: Option<&'a BTreeSet<String>>,
     /// The fields that get floats in other batches of the same write.
     pub expected_floats: Option<&'a BTreeSet<String>>,
 }
@@ -221,6 +224,13 @@ impl TypeRules<'_> {
         self.own_totals.is_some_and(|fields| fields.contains(field))
     }
 
+    fn is_signed_result(self, field: &str, incoming: FieldType) -> bool {
+        incoming == FieldType::Integer
+            && self
+                .signed_results
+                .is_some_and(|fields| fields.contains(field))
+    }
+
     /// The type in which the value in `row` is stored beside values of the `existing` types, which are sorted. The error is the
     /// type with which it conflicts.
     fn stored_type(
@@ -360,13 +370,26 @@ impl TypeCheck<'_> {
         });
 
         let incoming = values_type(values);
-        let stored_type = if types.existing().is_empty() && self.rules.is_total(&field.name) {
-            let nearest = self.inner.nearest_type(&field.name, group);
-            Ok(first_total_type(values, row, nearest))
+        let begins_group = types.existing().is_empty();
+        let nearest = || self.inner.nearest_type(&field.name, group);
+        let mut stored_type = if begins_group && self.rules.is_total(&field.name) {
+            Ok(first_total_type(values, row, nearest()))
         } else {
             self.rules
                 .stored_type(values, row, types.existing(), field.has_floats)
         };
+
+        if self.rules.is_signed_result(&field.name, incoming) {
+            let is_field_unsigned = match stored_type {
+                Ok(FieldType::Integer) => begins_group && nearest() == Some(FieldType::Unsigned),
+                other => other == Err(FieldType::Unsigned),
+            };
+            if is_field_unsigned {
+                let number = FieldNumber::from_row(values, row);
+                stored_type = adopted_type(incoming, number, &[FieldType::Unsigned]);
+            }
+        }
+
         let stored_type = stored_type.map_err(|existing| Conflict {
             field: index,
             incoming,
