@@ -1,6 +1,7 @@
 //! Late writes, corrections, deletes, expiry and outages at random. The model has every point that was ever written, and
 //! knows nothing of runs. At rest, each total is right or reported, and none has changed since it lost a point.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use process_tests::random::{SeededRng, seeds_from_env};
@@ -148,9 +149,9 @@ impl Model {
                 _ => rng.below_u64(site.minute.unsigned_abs() + 1).cast_signed(),
             };
             let key = (MEASUREMENTS[rng.below(2)], HOSTS[rng.below(2)], minute);
-            if !self.points.contains_key(&key) {
+            if let Entry::Vacant(entry) = self.points.entry(key) {
                 let value = rng.between(1, 99).cast_signed();
-                self.points.insert(key, value);
+                entry.insert(value);
                 lines.push(format!(
                     "{},host={} v={value} {}",
                     key.0,

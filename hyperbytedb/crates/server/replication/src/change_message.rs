@@ -39,9 +39,7 @@ fn encode_kind(change: &SchemaChange) -> Result<Kind, ReplicationError> {
             name,
             policy,
         } => encode_alter_policy(database, name, policy),
-        SchemaChange::DropPolicy { database, name } => {
-            Kind::DropPolicy(v1::DropPolicy { database, name })
-        }
+        SchemaChange::DropPolicy { database, name } => encode_drop_policy(database, name),
         SchemaChange::Delete {
             database,
             policy,
@@ -117,6 +115,10 @@ fn encode_drop_subscription(database: String, policy: String, name: String) -> K
         policy,
         name,
     })
+}
+
+fn encode_drop_policy(database: String, name: String) -> Kind {
+    Kind::DropPolicy(v1::DropPolicy { database, name })
 }
 
 fn encode_drop_measurement(database: String, measurement: String) -> Kind {
@@ -377,15 +379,7 @@ pub(super) fn decode_change(kind: Option<Kind>) -> Result<SchemaChange, ChangeDe
             user: revoke.user,
             database: revoke.database,
         },
-        Kind::CreateContinuousQuery(create) => SchemaChange::CreateContinuousQuery {
-            database: create.database,
-            query: ContinuousQuery {
-                name: create.name,
-                text: create.text,
-                owner: create.owner,
-                created: Version::ZERO,
-            },
-        },
+        Kind::CreateContinuousQuery(create) => decode_continuous_query(create),
         Kind::Backfill(message) => backfill::decode(message)?,
         Kind::DropContinuousQuery(drop) => SchemaChange::DropContinuousQuery {
             database: drop.database,
@@ -424,6 +418,18 @@ fn decode_delete(delete: v1::Delete) -> Result<SchemaChange, ChangeDecodeError> 
         min_time: delete.min_time,
         max_time: delete.max_time,
     })
+}
+
+fn decode_continuous_query(create: v1::CreateContinuousQuery) -> SchemaChange {
+    SchemaChange::CreateContinuousQuery {
+        database: create.database,
+        query: ContinuousQuery {
+            name: create.name,
+            text: create.text,
+            owner: create.owner,
+            created: Version::ZERO,
+        },
+    }
 }
 
 fn decode_subscription(create: v1::CreateSubscription) -> SchemaChange {

@@ -175,7 +175,7 @@ impl StaleRanges {
         }
 
         // What keeps failing must hold up nothing else.
-        if self.old.as_ref().is_none_or(|pass| pass.is_retry) {
+        if !self.waits_for_writers && self.old.as_ref().is_none_or(|pass| pass.is_retry) {
             let ledger = round.context.engine.job_ledger(&self.job);
             self.old = self
                 .next_old_pass(&ledger, finished_ns, round)

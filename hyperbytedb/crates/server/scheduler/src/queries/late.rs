@@ -7,7 +7,7 @@ use storage::{Engine, Outdated, OutdatedReason, TimeSpan};
 
 use super::QueryJob;
 use super::dependence::{dependent_intervals, late_part};
-use super::repeats::{RepeatStep, StepPlanner, outdated, to_span};
+use super::repeats::{RepeatStep, StepPlanner, outdated, to_range, to_span};
 use super::runner::RunFailure;
 use super::sources::result_times;
 use crate::backfill::next_step_size;
@@ -102,7 +102,7 @@ impl QueryJob {
                     engine,
                 )
             };
-            let results = result_times(definition, &[times.first..times.last + 1], engine);
+            let results = result_times(definition, &[to_range(times)], engine);
             self.stale.add_finding(
                 Finding::Outdated(finding),
                 &source.with_times(results),

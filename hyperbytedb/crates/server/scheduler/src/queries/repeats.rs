@@ -7,8 +7,8 @@ use std::sync::Arc;
 use influxql::ast::{Expr, Field, SelectStatement};
 use query::error::QueryError;
 use query::scan_budget::RepeatedTimes;
-use services::statements::SelectionOrigin;
-use storage::{Engine, JobId, Outdated, OutdatedReason, TableName, TimeSpan};
+use services::statements::{DeleteWatch, SelectionOrigin};
+use storage::{Engine, JobId, Outdated, OutdatedReason, PastDelete, TableName, TimeSpan};
 
 use super::ContinuousQueryId;
 use super::batches::build_batches;
@@ -41,6 +41,8 @@ pub struct RepeatStep {
     /// The number of intervals.
     pub size: i64,
     is_missed: bool,
+    /// The deletes of which the decision has known.
+    deletes: Vec<PastDelete>,
     /// Has what the step refuses.
     end: StepEnd,
 }
@@ -62,7 +64,7 @@ struct Subject {
     refused: Vec<(TimeSpan, OutdatedReason)>,
 }
 
-fn to_range(times: TimeSpan) -> Range<i64> {
+pub fn to_range(times: TimeSpan) -> Range<i64> {
     times.first..times.last.saturating_add(1)
 }
 
@@ -88,7 +90,8 @@ impl StepPlanner<'_> {
 
         let stale_times = to_span(&(self.overlap_start(from).max(floor)..self.finished.end));
         let mut subjects = self.subjects(&sources);
-        self.decide(&mut subjects, pass, stale_times, &sources);
+        let deletes = self.engine.past_deletes();
+        self.decide(&mut subjects, pass, stale_times, &deletes, &sources);
 
         let allowed = disjoint(subjects.iter().flat_map(|subject| subject.allowed.clone()));
         let (windows, size) = self.windows(&allowed, from, size, &sources);
@@ -107,6 +110,7 @@ impl StepPlanner<'_> {
             parts: self.parts(subjects, &windows),
             size,
             is_missed: pass.progress.is_missed,
+            deletes,
             end,
         }
     }
@@ -144,6 +148,7 @@ impl StepPlanner<'_> {
         subjects: &mut [Subject],
         pass: &Pass,
         limit: TimeSpan,
+        deletes: &[PastDelete],
         sources: &SourceTables,
     ) {
         let (definition, engine) = (self.definition, self.engine);
@@ -154,9 +159,8 @@ impl StepPlanner<'_> {
 
         // Intervals that were missed have no results to protect.
         let mut history = History::after_expiry(retention.repeatable_from(schedule));
-        let deletes = engine.past_deletes();
         if !progress.is_missed {
-            history.add_log(&deletes, engine);
+            history.add_log(deletes, engine);
             history.computed_from = schedule.interval_start(self.id.created_ns());
             history.flaw = sources
                 .includes_target(definition)
@@ -361,9 +365,9 @@ impl RepeatStep {
         }
 
         let retention = SourceRetention::new(definition, engine);
+        let times = disjoint(self.parts.iter().flat_map(|part| part.times.clone()));
         let repeated_times = if retention.endangers_totals(&definition.schedule) {
-            let times = disjoint(self.parts.iter().flat_map(|part| part.times.clone()));
-            RepeatedTimes::new(times.into_iter().map(to_range).collect::<Vec<_>>())
+            RepeatedTimes::new(times.iter().copied().map(to_range).collect::<Vec<_>>())
         } else {
             RepeatedTimes::default()
         };
@@ -371,7 +375,19 @@ impl RepeatStep {
         EarlierResults {
             repeated_times,
             replaced_selection: is_replaced.then(|| selection_origin(definition, engine)),
+            delete_watch: Some(Arc::new(self.delete_watch(definition.clone(), times))),
         }
+    }
+
+    fn delete_watch(&self, definition: QueryDefinition, times: Vec<TimeSpan>) -> DeleteWatch {
+        DeleteWatch::new(self.deletes.clone(), move |delete| {
+            let job = QueryDependence {
+                definition: &definition,
+                measurement: None,
+            };
+            job.reading(delete)
+                .is_some_and(|lost| times.iter().any(|own| own.overlaps(lost)))
+        })
     }
 
     /// What the step has done, if its statements have ended with `failure`.

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use influxql::ast::SelectStatement;
 use query::error::QueryError;
 use query::scan_budget::RepeatedTimes;
-use services::statements::{ContinuousRun, SelectionOrigin, StatementError};
+use services::statements::{ContinuousRun, DeleteWatch, SelectionOrigin, StatementError};
 use tracing::Instrument;
 
 use super::ContinuousQueryId;
@@ -18,6 +18,7 @@ pub struct EarlierResults {
     pub repeated_times: RepeatedTimes,
     /// If set, the points that the query no longer selects are removed.
     pub replaced_selection: Option<SelectionOrigin>,
+    pub delete_watch: Option<Arc<DeleteWatch>>,
 }
 
 impl From<RepeatedTimes> for EarlierResults {
@@ -25,6 +26,7 @@ impl From<RepeatedTimes> for EarlierResults {
         Self {
             repeated_times,
             replaced_selection: None,
+            delete_watch: None,
         }
     }
 }
@@ -130,6 +132,7 @@ async fn run_batch(
         selects,
         repeated_times: earlier.repeated_times.clone(),
         replaced_selection: earlier.replaced_selection.clone(),
+        delete_watch: earlier.delete_watch.clone(),
         timeout: context.settings.timeout,
         written: written.clone(),
     };

@@ -13,15 +13,8 @@ use crate::table::JobTable;
 impl StaleRanges {
     /// Returns false if it must be tried again later.
     pub fn add_missed(&self, times: TimeSpan, context: &JobContext) -> bool {
-        // Their first results count the points as they are from now on, whatever was deleted before the node's log began.
-        let computed = Backfilled {
-            times,
-            at_ns: context.engine.now_ns(),
-            later_starts: BTreeMap::new(),
-        };
         ledger::update(&self.job, context, |ledger| {
-            ledger::add_missed(ledger, times);
-            ledger::add_backfilled(ledger, &computed);
+            ledger::add_missed(ledger, times)
         })
     }
 
@@ -79,8 +72,15 @@ impl StaleRanges {
         if let Some(times) = ledger.missed.iter().find(|times| past.covers(**times)) {
             pass.progress.whole = Some(*times);
             pass.progress.is_missed = true;
+            // Like a backfill, the pass reads the points as they are from now on.
+            let computed = Backfilled {
+                times: *times,
+                at_ns: round.now_ns,
+                later_starts: BTreeMap::new(),
+            };
             let begin = |ledger: &mut JobLedger| {
                 ledger.missed.retain(|missed| missed != times);
+                ledger::add_backfilled(ledger, &computed);
                 ledger.pass = Some(pass.progress.clone());
             };
             return self.save(round.context, begin).then_some(pass);

@@ -19,7 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use services::statements::Footprint;
-use storage::{Engine, JobId, RequestedRun, ResourceId, Schema, Task, TaskDefinition};
+use storage::{Engine, JobId, RequestedRun, ResourceId, Schema, TableName, Task, TaskDefinition};
 use task_script::{RunTimes, ScriptBuckets, TaskFeatures, VaryingColumns};
 
 use self::clock::ClockWait;
@@ -85,6 +85,8 @@ pub struct TaskJob {
     latest_started_ns: i64,
     /// What the last run read, if it succeeded.
     footprint: Option<Footprint>,
+    /// Those of the last run that had results.
+    written_tables: Vec<TableName>,
     stale: StaleRanges,
     /// The consecutive trials of passes that have had no results.
     empty_trials: u32,
@@ -138,6 +140,7 @@ impl TaskJob {
             repeatable_after_ns: 0,
             latest_started_ns: i64::MIN,
             footprint: None,
+            written_tables: Vec::new(),
             stale: StaleRanges::new(JobId::Task(id)),
             empty_trials: 0,
             outdated_sources: Vec::new(),

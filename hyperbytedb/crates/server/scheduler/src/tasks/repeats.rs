@@ -23,6 +23,8 @@ pub struct TaskStep {
     pub lane: Lane,
     pub progress: PassProgress,
     pub has_arrivals: bool,
+    /// A time by which the late points had all been written.
+    pub written_ns: i64,
     pub run_ns: i64,
     /// The run after this one, which may lie in the future.
     pub next_ns: Option<i64>,
@@ -79,7 +81,13 @@ impl Dependence for RunDependence<'_> {
 
 impl TaskStep {
     /// Judges the step by the footprint of its trial.
-    pub fn judge(&self, run: &Footprint, reads_expired: bool, engine: &Engine) -> StepVerdict {
+    pub fn judge(
+        &self,
+        run: &Footprint,
+        deletes: &[PastDelete],
+        reads_expired: bool,
+        engine: &Engine,
+    ) -> StepVerdict {
         let Some(stale_until_ns) = self.stale_until_ns(run, engine) else {
             return StepVerdict::Needless(self.leap_ns(run, engine).max(self.run_ns));
         };
@@ -93,9 +101,8 @@ impl TaskStep {
             }
         };
         let expired_ns = engine.with_schema(|schema| run.expired_length_ns(schema, readable_ns));
-        let deletes = engine.past_deletes();
         let mut history = History::after_expiry(self.run_ns.saturating_add(expired_ns));
-        history.add_log(&deletes, engine);
+        history.add_log(deletes, engine);
         history.computed_from = self.repeatable_after_ns.saturating_add(1);
         history.backfills = decision::backfills(&engine.job_ledger(&self.job), None);
         history.flaw = self.flaw(run);
@@ -108,7 +115,14 @@ impl TaskStep {
             .decide(&[stale], &RunDependence { step: self, run })
             .first()
         {
-            Some((times, Some(reason))) => StepVerdict::Refused(times.last, *reason),
+            Some((times, Some(reason))) => {
+                // Runs that were made up for after the late points had come leave nothing to report.
+                let informed = history.backfilled_since(self.written_ns);
+                match informed.iter().find(|runs| runs.contains(self.run_ns)) {
+                    Some(runs) => StepVerdict::Needless(runs.last.min(times.last)),
+                    None => StepVerdict::Refused(times.last, *reason),
+                }
+            }
             _ => StepVerdict::Repeat,
         }
     }

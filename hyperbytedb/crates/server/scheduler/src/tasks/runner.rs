@@ -16,7 +16,8 @@ use flux::{AlertOutcome, RunningTask};
 use parking_lot::Mutex;
 use query::error::QueryError;
 use services::statements::{
-    Deliveries, FluxError, FluxScript, Footprint, Notifier, PointKeys, PostError, RunKind, TaskRun,
+    DeleteWatch, Deliveries, FluxError, FluxScript, Footprint, Notifier, PointKeys, PostError,
+    RunKind, TaskRun,
 };
 use storage::{RequestedRun, ResourceId, TaskDefinition, TaskOwner};
 
@@ -47,8 +48,9 @@ pub struct TaskToRun {
 
 /// What a script is executed for.
 enum Purpose {
+    Run,
     /// The run stores all but these points.
-    Run(PointKeys),
+    Repeat(PointKeys, DeleteWatch),
     /// With this `now()`.
     Trial(i64),
     Notice(String),
@@ -149,7 +151,13 @@ async fn repeat(
     let mut trial = execute(Purpose::Trial(step.run_ns)).await;
     let points = std::mem::take(&mut trial.footprint.points);
     let has_read = trial.result.is_ok() || trial.footprint.read_from_ns().is_some();
-    let verdict = step.judge(&trial.footprint, task.reads_expired, &context.engine);
+    let deletes = context.engine.past_deletes();
+    let verdict = step.judge(
+        &trial.footprint,
+        &deletes,
+        task.reads_expired,
+        &context.engine,
+    );
     let is_decided = match verdict {
         StepVerdict::Needless(_) => true,
         StepVerdict::Refused(..) => trial.result.is_err() || points.is_empty(),
@@ -178,7 +186,13 @@ async fn repeat(
     if is_refused {
         return RunEnd::Tried(verdict, Box::new(trial.footprint));
     }
-    RunEnd::Executed(Box::new(execute(Purpose::Run(later_points)).await))
+
+    let watch = DeleteWatch::new(deletes, move |delete| {
+        trial.footprint.is_at_or_before(delete)
+    });
+    RunEnd::Executed(Box::new(
+        execute(Purpose::Repeat(later_points, watch)).await,
+    ))
 }
 
 pub async fn run(
@@ -191,14 +205,7 @@ pub async fn run(
         return repeat(task, run, step, context).await;
     }
 
-    let execution = execute(
-        task,
-        run,
-        Purpose::Run(PointKeys::default()),
-        lateness,
-        context,
-    )
-    .await;
+    let execution = execute(task, run, Purpose::Run, lateness, context).await;
     if let Some(memory) = &mut task.alert
         && let Some(outcome) = &execution.alert
     {
@@ -277,12 +284,12 @@ async fn execute(
 
     let (now_ns, is_trial) = match purpose {
         Purpose::Trial(now_ns) => (now_ns, true),
-        Purpose::Run(_) | Purpose::Notice(_) => (run.scheduled_for_ns, false),
+        Purpose::Run | Purpose::Repeat(..) | Purpose::Notice(_) => (run.scheduled_for_ns, false),
     };
-    let (left_out, notice) = match purpose {
-        Purpose::Run(left_out) => (left_out, None),
-        Purpose::Trial(_) => (PointKeys::default(), None),
-        Purpose::Notice(text) => (PointKeys::default(), Some(text)),
+    let (left_out, delete_watch, notice) = match purpose {
+        Purpose::Repeat(left_out, watch) => (left_out, Some(watch), None),
+        Purpose::Run | Purpose::Trial(_) => (PointKeys::default(), None, None),
+        Purpose::Notice(text) => (PointKeys::default(), None, Some(text)),
     };
 
     let result = async {
@@ -291,6 +298,7 @@ async fn execute(
         let request = TaskRun {
             is_trial,
             left_out,
+            delete_watch,
             reads_expired: task.reads_expired,
             omits_expired: task.reads_expired || matches!(run.cause, RunCause::Repeat(_)),
             task: running_task(task, notice),

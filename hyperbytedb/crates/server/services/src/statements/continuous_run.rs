@@ -15,6 +15,7 @@ use storage::TimeSpan;
 use storage::correction::StepTarget;
 use tokio::runtime::Handle;
 
+use super::delete_watch::DeleteWatch;
 use super::error::StatementError;
 use super::into::IntoWriter;
 use super::into::selection::{self, Selection, SelectionOrigin};
@@ -33,6 +34,7 @@ pub struct ContinuousRun {
     pub repeated_times: RepeatedTimes,
     /// If set, the statements select points, and the earlier results that they no longer select are removed.
     pub replaced_selection: Option<SelectionOrigin>,
+    pub delete_watch: Option<Arc<DeleteWatch>>,
     /// The time limit of all statements together.
     pub timeout: Option<Duration>,
     /// Receives the number of points written.
@@ -92,6 +94,7 @@ fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(
     let request = &running.request;
     let runtime = Handle::current();
     let mut writer = IntoWriter::new(service, &runtime, None);
+    writer.delete_watch = request.delete_watch.as_deref();
     let replaced = replaced_policy(request, service);
     if let Some(target) = &replaced {
         selection::check_ready(service, target)?;

@@ -33,6 +33,7 @@ use self::rows::ResultPoints;
 use self::selection::Selection;
 use self::type_advice::advice_on_types;
 use self::whole_buckets::WholeBuckets;
+use super::delete_watch::DeleteWatch;
 use super::service::QueryService;
 use crate::write::{WriteDestination, WriteError};
 
@@ -115,6 +116,7 @@ pub struct IntoWriter<'a> {
     has_left_out_rows: bool,
     /// If set, it receives the series and times of all points.
     pub selection: Option<Selection>,
+    pub delete_watch: Option<&'a DeleteWatch>,
 }
 
 impl<'a> IntoWriter<'a> {
@@ -132,6 +134,7 @@ impl<'a> IntoWriter<'a> {
             intact_from_ns: i64::MIN,
             has_left_out_rows: false,
             selection: None,
+            delete_watch: None,
         }
     }
 
@@ -278,6 +281,10 @@ impl<'a> IntoWriter<'a> {
         let Some(destination) = self.destination.clone() else {
             return Ok(());
         };
+
+        if let Some(watch) = self.delete_watch {
+            watch.check(&self.service.engine)?;
+        }
 
         // The permit was already checked against the pinned database.
         let write = self

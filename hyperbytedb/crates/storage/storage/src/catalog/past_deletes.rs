@@ -173,6 +173,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn delete_without_a_kind_counts_as_one_of_any_points() {
+        let earlier =
+            br#"[{"database":"d","policy":null,"measurement":"m","times":[1,2],"at_ns":3}]"#;
+
+        let deletes: PastDeletes = decode("deletes", earlier).unwrap();
+
+        let delete = &deletes.as_slice()[0];
+        assert_eq!((delete.kind, &delete.series), (DeleteKind::Delete, &None));
+    }
+
+    #[test]
     fn many_deletes_in_two_measurements_do_not_concern_a_third() {
         let mut deletes = PastDeletes::default();
 

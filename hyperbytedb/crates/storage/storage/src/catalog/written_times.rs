@@ -176,6 +176,16 @@ mod tests {
         assert_eq!(set.spans(), expected);
     }
 
+    #[test]
+    fn record_of_unsettled_writes_keeps_its_stored_form() {
+        let stored = r#"{"position":7,"tables":[[{"database":"d","policy":"p","measurement":"m"},[[1,2]]]]}"#;
+
+        let writes: UnsettledWrites = decode("writes", stored.as_bytes()).unwrap();
+
+        assert!(writes.times.spans().eq([TimeSpan::new(1, 2)]));
+        assert_eq!(serde_json::to_string(&writes).unwrap(), stored);
+    }
+
     proptest! {
         #[test]
         fn set_stays_small_and_sorted_and_keeps_every_time(

@@ -15,6 +15,7 @@ use crate::catalog::database::PolicyChange;
 use crate::catalog::migration::{ChangeAuthor, MigrationStep};
 use crate::catalog::part::CorrectionChange;
 use crate::catalog::pin::DatabasePin;
+use crate::catalog::record::Privilege;
 use crate::clock::Version;
 use crate::ddl::delete::DeleteRequest;
 use crate::ddl::late_drops::claim_recreated_values;
@@ -75,6 +76,21 @@ fn create_database(
 ) -> Result<()> {
     let policy = policy.map(|(name, change)| (&**name, change));
     database::create_database(state, context, name, policy)
+}
+
+/// Without a database, the user is no longer an administrator.
+fn revoke(
+    state: &EngineState,
+    context: &ChangeContext<'_>,
+    name: &str,
+    database: &Option<String>,
+    privilege: Privilege,
+    keeps_admin: bool,
+) -> Result<()> {
+    match database {
+        Some(database) => user::revoke(state, context, name, database, privilege),
+        None => user::demote(state, context, name, keeps_admin),
+    }
 }
 
 fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaChange) -> Result<()> {
@@ -144,10 +160,7 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
             database,
             privilege,
             keeps_admin,
-        } => match database {
-            Some(database) => user::revoke(state, context, user, database, *privilege),
-            None => user::demote(state, context, user, *keeps_admin),
-        },
+        } => revoke(state, context, user, database, *privilege, *keeps_admin),
         CreateContinuousQuery { database, query } => {
             continuous_query::create_continuous_query(state, context, database, query)
         }

@@ -84,7 +84,7 @@ impl TaskJob {
                 )
             });
             let mut results = WrittenTimes::default();
-            for table in footprint.writes.keys() {
+            for table in &self.written_tables {
                 results.add(table, [points]);
             }
             self.stale
@@ -207,6 +207,7 @@ impl TaskJob {
             lane,
             progress: pass.progress.clone(),
             has_arrivals: pass.has_arrivals,
+            written_ns: pass.cause.until_ns,
             run_ns,
             next_ns: self.times.as_ref()?.after(run_ns),
             newest_ns,
@@ -227,6 +228,23 @@ impl TaskJob {
         TimeSpan::new(first_ns, next_ns.map_or(last_ns, |ns| ns - 1))
     }
 
+    /// Where the runs from `first_ns` to `last_ns` have their results. If the first has found none, because it has failed or
+    /// its points are gone, they are taken to lie within its range, in the tables that other runs have written.
+    fn results_of(&self, first: &Footprint, first_ns: i64, last_ns: i64) -> WrittenTimes {
+        let mut results = WrittenTimes::default();
+        for (table, times) in &first.writes {
+            let last = times.last.saturating_add(last_ns.saturating_sub(first_ns));
+            results.add(table, [TimeSpan::new(times.first, last)]);
+        }
+
+        if let Some(start_ns) = first.read_from_ns().filter(|_| results.is_empty()) {
+            for table in &self.written_tables {
+                results.add(table, [TimeSpan::new(start_ns, last_ns)]);
+            }
+        }
+        results
+    }
+
     /// Goes on after a step that its trial has ended.
     pub(super) fn pass_trial(
         &mut self,
@@ -239,13 +257,7 @@ impl TaskJob {
         let (reached_ns, finding) = match *verdict {
             StepVerdict::Needless(last_ns) => (last_ns, None),
             StepVerdict::Refused(last_ns, reason) => {
-                for (table, times) in &trial.writes {
-                    let last = times
-                        .last
-                        .saturating_add(last_ns.saturating_sub(step.run_ns));
-                    end.outdated_results
-                        .add(table, [TimeSpan::new(times.first, last)]);
-                }
+                end.outdated_results = self.results_of(&trial, step.run_ns, last_ns);
                 (
                     last_ns,
                     Some(Finding::Outdated(outdated(
@@ -288,6 +300,10 @@ impl TaskJob {
             results.add(table, [*times]);
         }
 
+        if !writes.is_empty() {
+            self.written_tables = writes.keys().cloned().collect();
+        }
+
         let run_ns = run.scheduled_for_ns;
         let times = self.runs(run_ns, run_ns);
         let RunCause::Repeat(step) = &run.cause else {
@@ -326,7 +342,7 @@ impl TaskJob {
         let end = StepEnd {
             reached_ns: Some(if is_hopeless { step.newest_ns } else { run_ns }),
             outdated_results: if finding.is_outdated() {
-                results.clone()
+                self.results_of(&execution.footprint, run_ns, run_ns)
             } else {
                 WrittenTimes::default()
             },

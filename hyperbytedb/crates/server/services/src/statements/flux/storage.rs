@@ -312,6 +312,10 @@ impl Storage for NodeStorage<'_> {
 
     fn write(&self, bucket: &BucketRef, points: &[Points]) -> flux::Result<()> {
         let bucket = self.grant(bucket, Access::Write)?;
+        if let Some(watch) = self.task.and_then(|task| task.delete_watch.as_ref()) {
+            watch.check(&self.service.engine).map_err(to_flux)?;
+        }
+
         let name = bucket.policy_name();
         let kept = self.task.and_then(|task| {
             let from_ns = if task.omits_expired && bucket.duration_ns > 0 {

@@ -13,6 +13,7 @@ use replication::Duty;
 
 use super::storage::authorize;
 use super::{Execution, FluxError, FluxScript, Footprint, Notifier, PointKeys};
+use crate::statements::delete_watch::DeleteWatch;
 use crate::statements::query_thread;
 use crate::statements::response::{ReadResponse, panic_error};
 use crate::statements::running::{RunningQueries, RunningText};
@@ -34,6 +35,7 @@ pub struct TaskRun {
     pub is_trial: bool,
     /// The values that the run does not store.
     pub left_out: PointKeys,
+    pub delete_watch: Option<DeleteWatch>,
     /// True if it also reads the expired points that were kept for it.
     pub reads_expired: bool,
     /// True if it leaves out the points that are too old for their bucket, which would otherwise fail it.
