@@ -306,12 +306,24 @@ impl StaleRanges {
             }
             _ => None,
         });
-        if let Some(times) = own_times.reduce(TimeSpan::hull) {
-            self.unreported.push(LateWrites {
-                outdated_by: vec![(self.job.clone(), times)],
-                ..cause.passed_on(JobKey::new(&self.job), results)
-            });
-        }
+        let Some(times) = own_times.reduce(TimeSpan::hull) else {
+            return;
+        };
+
+        // Each report changes the ledgers of the readers, so the steps between two saves share one.
+        let mut new = cause.passed_on(JobKey::new(&self.job), results);
+        let is_own = |old: &mut LateWrites| {
+            old.via == new.via && matches!(&old.outdated_by[..], [(job, _)] if *job == self.job)
+        };
+        let earlier = self.unreported.pop_if(is_own).unwrap_or_default();
+        let all_times = earlier
+            .outdated_by
+            .iter()
+            .map(|(_, times)| *times)
+            .fold(times, TimeSpan::hull);
+        new.merge(&earlier);
+        new.outdated_by = vec![(self.job.clone(), all_times)];
+        self.unreported.push(new);
     }
 
     /// Stores the findings together with a change. Returns false if that fails.
