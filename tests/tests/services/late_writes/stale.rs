@@ -380,3 +380,28 @@ fn old_points_that_wait_for_their_repeat_survive_a_clock_that_starts_behind() {
 
     site.await_rows("SELECT v FROM total LIMIT 1", &json!([[2 * DAY, 4]]));
 }
+
+#[test]
+fn query_that_has_stopped_waiting_for_a_failing_writer_gets_its_results_later() {
+    let mut site = Site::start_with_short_catch_up();
+    site.client().run(ARCHIVE);
+    site.client().run("CREATE DATABASE gone");
+    site.create_query(
+        "q",
+        "SELECT sum(v) AS v INTO archive.total FROM m, gone..n GROUP BY time(10m)",
+    );
+    site.create_query(
+        "next",
+        "SELECT sum(v) AS v INTO copy FROM archive.total GROUP BY time(10m)",
+    );
+    site.write(&[("m v=1", 1)]);
+    site.client().run("DROP DATABASE gone");
+    site.set_clock(45);
+    wait::eventually(|| assert!(site.is_after(&site.statuses()[1]["last_run"], 0)));
+
+    site.client().run("CREATE DATABASE gone");
+
+    // A restart spares the wait for the retry.
+    let mut site = site.restart_at(45);
+    site.await_rows("SELECT v FROM copy", &json!([[0, 1]]));
+}

@@ -134,14 +134,22 @@ impl QueryJob {
         let database = &self.id.database;
         let name = &self.id.query.name;
         if let Some(times) = &run.times {
-            // The queries that read these results wait for them, but a task may have run already.
             let previous = self.recorded_run(engine).unwrap_or(times.start);
             let start = self.definition.schedule.interval_start(previous);
             let new_intervals = start.max(times.start)..times.end;
             let results = result_times(&self.definition, &[new_intervals], engine);
             let results = LateWrites::certain(Default::default(), engine.now_ns())
                 .passed_on(JobKey::new(self.stale.job()), results);
-            context.write_inboxes.report(&results, Some(Self::NAME));
+
+            // A task may have run already. The queries that read these results wait for them, but only for half of
+            // `catch_up_max`.
+            let delay = Duration::from_nanos(
+                u64::try_from(engine.now_ns().saturating_sub(run.due)).unwrap_or(0),
+            );
+            let have_waited = delay < context.settings.catch_up_max / 2;
+            context
+                .write_inboxes
+                .report(&results, have_waited.then_some(Self::NAME));
         }
 
         let last_run = LastRun {
