@@ -58,6 +58,8 @@ struct Model {
     lost: BTreeSet<Key>,
     /// By target, the totals as they were when they lost a point.
     frozen: BTreeMap<&'static str, Totals>,
+    /// The totals that were already outdated when they lost a point. Nothing can tell any more what they should be.
+    unknowable: BTreeSet<(&'static str, (String, i64))>,
 }
 
 impl Job {
@@ -125,7 +127,9 @@ impl Model {
 
             let totals = self.totals(job);
             for cell in totals.keys().chain(stored.keys()) {
-                if stored.get(cell) != totals.get(cell) && !reported.contains(&cell.1) {
+                let is_excused = reported.contains(&cell.1)
+                    || self.unknowable.contains(&(job.target, cell.clone()));
+                if stored.get(cell) != totals.get(cell) && !is_excused {
                     return Err(format!(
                         "{} at {cell:?}: {stored:?} instead of {totals:?}, with {reported:?}",
                         job.target
@@ -203,6 +207,14 @@ impl Model {
             (key.0, key.1) == (measurement, host) && (is_whole_series || key.2 == minute)
         };
         let deleted: Vec<Key> = self.points.keys().filter(is_deleted).copied().collect();
+        for job in JOBS.iter().filter(|job| job.source == measurement) {
+            let (stored, totals) = (job.stored(site), self.totals(job));
+            let cells = deleted.iter().map(|key| job.cell(*key));
+            let outdated = cells.filter(|cell| stored.get(cell) != totals.get(cell));
+            self.unknowable
+                .extend(outdated.map(|cell| (job.target, cell)));
+        }
+
         // A total of totals may still gain from its other intervals.
         for job in JOBS
             .iter()

@@ -66,6 +66,8 @@ pub struct QueryJob {
     step_size: i64,
     /// Steps alternate with the regular runs that are due, so that neither starves.
     was_last_run_step: bool,
+    /// False until this node has planned a run of the query as the leader.
+    has_reminded_readers: bool,
 }
 
 /// A run that may start.
@@ -199,6 +201,7 @@ impl Job for QueryJob {
             stale: StaleRanges::new(JobId::from(&id.query)),
             step_size: late::FIRST_STEP_SIZE,
             was_last_run_step: false,
+            has_reminded_readers: false,
         })
     }
 
@@ -226,6 +229,9 @@ impl Job for QueryJob {
         let candidate = self.candidate.take()?;
         if let Err(error) = self.fill_outage(round.context) {
             tracing::error!(%error, "cannot save the intervals that a continuous query has missed");
+        }
+        if !std::mem::replace(&mut self.has_reminded_readers, true) {
+            self.remind_readers(round.context);
         }
         let period_ns = self.definition.schedule.run_period().mean_nanos();
         let finished_ns = self.finished(i64::MAX, &round.context.engine).end;
@@ -406,6 +412,7 @@ impl Job for QueryJob {
     fn step_down(&mut self) {
         self.started = None;
         self.stale.step_down();
+        self.has_reminded_readers = false;
         // The next leader's runs may succeed before this node leads again.
         self.error = None;
     }

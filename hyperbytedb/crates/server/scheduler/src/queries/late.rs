@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use storage::{Engine, Outdated, OutdatedReason, TimeSpan};
+use storage::{Engine, Outdated, OutdatedReason, TableName, TimeSpan};
 
 use super::QueryJob;
 use super::dependence::{dependent_intervals, late_part};
@@ -13,10 +13,10 @@ use super::sources::result_times;
 use crate::backfill::next_step_size;
 use crate::job::{JobContext, PlanningRound};
 use crate::late_points::{self, Arrivals};
-use crate::late_writes::LateWrites;
+use crate::late_writes::{JobKey, LateWrites};
 use crate::stale::Lane;
 use crate::stale::decision::disjoint;
-use crate::stale::ledger::Finding;
+use crate::stale::ledger::{Finding, is_current};
 
 /// The intervals in the first step. Everyday lateness then needs only one.
 pub const FIRST_STEP_SIZE: i64 = 64;
@@ -108,6 +108,34 @@ impl QueryJob {
                 &source.with_times(results),
                 round.context,
             );
+        }
+    }
+
+    /// Tells the readers of the query's outdated results again, in case a crash or a change of leader came before they had
+    /// stored that.
+    pub(super) fn remind_readers(&self, context: &JobContext) {
+        let (engine, job) = (&context.engine, self.stale.job());
+        for entry in &engine.job_ledger(job).outdated {
+            if entry.reason == OutdatedReason::ReadsOwnResults || !is_current(entry, engine) {
+                continue;
+            }
+
+            let results = result_times(&self.definition, &[to_range(entry.times)], engine);
+            let is_concerned = |table: &TableName| {
+                entry
+                    .measurement
+                    .as_ref()
+                    .is_none_or(|name| *name == table.measurement)
+            };
+            let mut outdated = LateWrites::default().passed_on(
+                JobKey::new(job),
+                results.select(TimeSpan::ALL, is_concerned),
+            );
+            outdated.outdated_by = match &entry.causes[..] {
+                [] => vec![(job.clone(), entry.times)],
+                causes => causes.to_vec(),
+            };
+            context.write_inboxes.report(&outdated, None);
         }
     }
 
